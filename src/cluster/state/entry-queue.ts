@@ -7,7 +7,6 @@ import type { Entry } from '../../core/types.ts'
 import { operationCount } from './envelope.ts'
 
 export class EntryQueue {
-  /** The number of pending entries. */
   pendingEntries = 0
   /** The sum of {@link operationCount} over the pending entries. */
   pendingOperations = 0
@@ -16,7 +15,6 @@ export class EntryQueue {
   /** The number of entries that have been taken from the first group. */
   #offset = 0
 
-  /** Whether there is an entry to take. */
   get hasNext(): boolean {
     return this.#groups.length > 0
   }

@@ -9,8 +9,7 @@
  * not count toward any limit, so the same keys are evicted at every format level.
  *
  * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
- * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
- * limits, so the next lookup evicts the older keys again.
+ * keys back. That changes no outcome, because each lookup is preceded by `evict`, which removes them again.
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
@@ -58,13 +57,13 @@ export class KeyTable {
   /** The number of evicted keys in the oldest block. */
   #evicted = 0
   /**
-   * The number and the size of the keys that are not evicted. Unlike `size`, these include the earlier use of
-   * a key that has been loaded twice (see `#addKey`).
+   * The number of keys that are not evicted, and their size in bytes. Unlike in `size`, a key that has been
+   * loaded twice (see `#addKey`) counts twice.
    */
   #count = 0
   #bytes = 0
 
-  /** @param changes - receives every change, unless it is `null` */
+  /** @param changes - collects the changed records for an on-disk state machine, or is `null` without one */
   constructor(recordType: string, changes: RecordChanges | null, limits: Limits) {
     this.#recordType = recordType
     this.#changes = changes
@@ -140,11 +139,14 @@ export class KeyTable {
     return minKeyRetentionMs + 1
   }
 
-  /** @param revision - names a new block, and must be higher than at the previous call */
+  /**
+   * Appends a key, and evicts the keys that are due.
+   * @param revision - becomes part of the name of a new block, so it must increase with each call
+   */
   add({ key, elapsed, checksum, digest, result }: StoredKey, revision: Revision): void {
     let block = this.#blocks.at(-1)
     if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
-      block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
+      block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlackBytes)
     block.data.uvarint(elapsed).text(key).uvarint(checksum).bytes(result)
     if (digest !== undefined) this.#addDigest(block, digest)
     this.#addKey(block, key, elapsed, block.data.length)
@@ -160,9 +162,10 @@ export class KeyTable {
     return block
   }
 
-  /** Stores the digest of the key that is indexed next. */
+  /** Stores the digest of the key that is being added. Call this method before `#addKey`. */
   #addDigest(block: Block, digest: Uint8Array): void {
     const { digests, keys } = block
+    // `reserve` appends zeros for the preceding keys that have no digest.
     digests.reserve(keys.length * digestBytes - digests.length)
     digests.raw(digest)
     this.#changes?.set(digestsName(block), digests.view())
@@ -205,8 +208,8 @@ export class KeyTable {
   }
 }
 
-/** Room for the key that fills a block, so that the block's buffer rarely grows. */
-const blockSlack = 256
+/** Extra capacity for the key that crosses `keyBlockBytes`, so that the buffer of a block rarely grows. */
+const blockSlackBytes = 256
 
 function sizeOf({ offsets }: Block, i: number): number {
   return (offsets[i + 1] as number) - (offsets[i] as number)

@@ -1,6 +1,7 @@
 /**
- * The data of the leader's draft: the applied rows of each machine, plus the effects in flight, which the
- * leader has computed but not applied yet. The other files of this folder read and change it.
+ * The data of the leader's draft: the applied rows of each machine, plus the effects in flight. An effect
+ * holds the changes of one command, and is in flight from when the leader computes it until it is applied.
+ * The other files of this folder read and change the draft.
  */
 
 import type { EvaluationLimits } from '../../cluster/api/effects.ts'
@@ -31,8 +32,8 @@ export class DraftState {
   }
 
   /**
-   * Returns the store with the initial values that it lacks, and the writes that add them. The draft is not
-   * changed.
+   * Returns the store with the initial values that it lacks, from the machine's `state()`, and the writes
+   * that add them. The draft is not changed.
    * @param store - by default, the machine's store in the draft
    */
   withInitialValues(
@@ -44,7 +45,7 @@ export class DraftState {
     return instance.withInitialValues(store, activeVersion, { timestamp, elapsed, maxEffectBytes })
   }
 
-  /** Returns by how many bytes the data of all machines is below `factor` times the quota, or 0. */
+  /** Returns how many bytes the machines can still add before their data reaches `factor` times the quota. */
   freeBytes(factor = 1): number {
     let free = factor * this.limits.maxDataBytes
     for (const instance of this.instances.values()) free -= this.rowsOf(instance).store.bytes

@@ -1,6 +1,6 @@
 /**
  * Runs a command or a timer handler as a transaction on the leader's draft, for draft.ts and timer-batch.ts.
- * The transaction changes no store, so an exception leaves nothing to undo.
+ * The transaction only collects writes, so an exception leaves nothing to undo.
  */
 
 import { argumentError, unexpectedArgumentError } from '../../base/errors.ts'
@@ -31,7 +31,10 @@ export function runHandler(
   const { maxEffectBytes } = draft.limits
   const { term, revision, timestamp } = entry
   const [store, initialWrites] = draft.withInitialValues(instance, entry)
-  const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, true)
+  // A machine's `elapsed` may include the cluster's downtime (data/expiry.ts), which `clockWrites` record.
+  const maySetTimer = true
+  const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, maySetTimer)
+  // `Aliases` detects an object that is shared between rows. Built-in machines are trusted not to share any.
   const aliases = machine.isBuiltIn ? undefined : new Aliases()
   const transaction = instance.begin(store, draft.guard.assertInTime, aliases)
 
@@ -48,6 +51,7 @@ export function runHandler(
       assertRunning('emit')
       const key = machine.eventKey === undefined ? '' : refusePromise(machine.eventKey(event), 'eventKey()')
       if (typeof key !== 'string') throw unexpectedArgumentError('eventKey()', 'a string', '', key)
+      // If the event takes its value from a written `row`, the effect holds that value only once.
       events.push(encodeEvent(key, event, machine.rowForm === 'value' ? undefined : row))
     },
     setTimer(key, when) {
@@ -64,7 +68,7 @@ export function runHandler(
     revision,
     timestamp,
     elapsed,
-    // A handler sees the reached version, which may differ from the version in effect.
+    // The version that the machine's data has reached, which may differ from the version in effect.
     version: reachedVersion(store),
   }
   if (machine.isBuiltIn)
@@ -73,8 +77,8 @@ export function runHandler(
   try {
     const outcome = toOutcome(refusePromise(handler(context)))
     const writes = transaction.writes()
-    // The time of a new timer includes the downtime, which must therefore be recorded with it. Other writes
-    // record it too, so that a step back of the clocks is noticed even if it precedes the first timer.
+    // The due time of a new timer includes the downtime, so both must be stored together. Other writes store
+    // the downtime too, so that a backward jump of the wall clocks is noticed even before the first timer.
     const downtimeWrites = writes.length > 0 ? clockWrites : []
     return toCandidate(outcome, [name, 'write', [...initialWrites, ...downtimeWrites, ...writes], events])
   } finally {

@@ -36,7 +36,9 @@ export class LimitGuard {
     return this.#limits.clock.now() > this.#deadline
   }
 
-  /** A table calls this function at each access, which interrupts code that is too slow. */
+  /**
+   * A machine's tables call this function at each access, so its exception interrupts code that is too slow.
+   */
   readonly assertInTime = (): void => {
     if (this.isLate()) throw this.tooSlow('The code')
   }
@@ -57,12 +59,12 @@ export class LimitGuard {
   }
 
   /**
-   * Runs a timer handler or a step of a migration. A pause of the process must not make the application's
-   * code fail, so code that is too slow gets a second attempt.
+   * Runs a timer handler or a step of a migration. Code that is too slow gets a second attempt, because the
+   * process may only have been paused.
    *
-   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader
-   * would block in the same way, forever. `failures` therefore remembers the work, which fails
-   * at once when this process leads again.
+   * Two slow attempts may cost this leader its term, and the record of the failure then never commits. Every
+   * later leader would block in the same way, forever. `failures.slowWork` therefore remembers `work`. When
+   * this process leads again, the same work fails at once, without being run.
    */
   retryIfSlow(failures: LeaderFailures, work: Work, run: () => Candidate): Candidate {
     for (let attempt = 1; attempt <= 2 && failures.slowWork !== work; attempt++) {

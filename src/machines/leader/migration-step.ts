@@ -1,12 +1,16 @@
 /**
  * Turns the next step of a migration into an effect, for upgrade-step.ts. releases/steps.ts runs the
- * application's code, and releases/migrations.ts defines the terms. A step ends in one of three ways:
+ * application's code. The steps convert a staged copy of the machine's store, and each has one of three
+ * results:
  *
  * | Result      | Change                                                                  |
  * |-------------|-------------------------------------------------------------------------|
  * | `staged`    | Writes to the staged copy. A further step follows                       |
  * | `published` | Writes to the staged copy, which then replaces the store                |
  * | `failed`    | Discards the staged copy, and records the failure in the original store |
+ *
+ * A declaration is the stored record of the fields in a release's `state()`. An edit is a change of `state()`
+ * that needs a migration, such as a renamed field (releases/edits.ts).
  */
 
 import { quotaAdvice, RefusedError, withoutFix } from '../../common/api/errors.ts'
@@ -23,8 +27,13 @@ import type { Instance } from '../replica/instance.ts'
 import type { DraftState } from './draft-state.ts'
 import { type Candidate, toCandidate } from './limit-guard.ts'
 
-/** Applying converted rows takes about as long as converting them, and every replica applies them. */
+/**
+ * Limits the rows of one step, because every replica needs about as long to apply them as to convert them.
+ */
 const maxCharactersPerStep = 256 * 1024
+/** A generous estimate: converting a row may enlarge it, and an effect holds it as an escaped JSON string. */
+const effectBytesPerCharacter = 16
+const maxCauseLength = 500
 
 interface StepInput {
   readonly draft: DraftState
@@ -35,7 +44,7 @@ interface StepInput {
 
 /**
  * Returns the next step of the migration, or its failure. The draft is not changed.
- * @throws RefusedError if the members have yet to confirm the migration's version
+ * @throws RefusedError if the members have yet to confirm that they support the migration's version
  */
 export function migrate(input: StepInput): Candidate {
   const { draft, instance, entry, due } = input
@@ -43,12 +52,12 @@ export function migrate(input: StepInput): Candidate {
   if (version > instance.upgrade.confirmedVersion(entry.term))
     throw new RefusedError('version-not-active', `The members have yet to confirm version ${version}`)
 
-  // A failed migration may be corrected only under its name. Members with the faulty release confirm the same
-  // version, but could not run on the result of a migration with another name.
+  // A corrected migration must keep the name of the failed one. Members with the faulty release support the
+  // same version, but could not run on the result of a migration with another name.
   const failure = failureOf(draft.rowsOf(instance).store)
   if (failure?.version === version && failure.name !== name) {
     const problem = `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`
-    // The record keeps the original attempt, but no longer promises a retry.
+    // The failure keeps its original name. `isLate` is cleared, because it means that the leader will retry.
     return fail(instance, { ...failure, isLate: undefined }, { problem })
   }
 
@@ -67,7 +76,8 @@ export function migrate(input: StepInput): Candidate {
 }
 
 /**
- * Runs the step. Returns a failure if its result leaves an edit (releases/edits.ts) or exceeds the quota.
+ * Runs the step. Returns a failure if the step exceeds the quota, or if the release's last migration ends
+ * without having carried out an edit.
  * @throws whatever the migration throws, or HandlerError if the step is too slow or its effect is too large
  */
 function attemptStep(input: StepInput, attempt: Attempt): Candidate {
@@ -86,17 +96,17 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
     guard.check(`The function state() of ${name}`, toCandidate(noResult, [name, 'write', initialWrites, []]))
   const step = runStep(name, store, due, { ...entry, maxEffectBytes }, limits)
 
-  // The search for edits must know which fields a `step` function has used, because it may have moved their
-  // data. Row functions move nothing.
+  // `findEdit` must know which fields a migration's `step` function has used, because it may have moved their
+  // data. A migration that only converts single rows moves nothing.
   let declaration = 'step' in migration ? usageWrites(initial, store, step.usedFields) : []
-  const isLast = version >= machine.version
-  if (step.isDone && isLast) {
+  const isLastMigration = version >= machine.version
+  if (step.isDone && isLastMigration) {
     // The release has no further migration, so the data must match its `state()` now. If it does not, the
     // migration fails rather than completes, so that a rollback is still possible.
     const result = store.withWrites([...step.writes, ...declaration])
     const edit = findEdit(instance.release, result)
     if (edit !== undefined) {
-      // A step that is too slow may have been interrupted, so it is retried rather than judged.
+      // If the step was too slow, its interruption may explain the edit. This call then throws, for a retry.
       guard.assertInTime()
       return fail(instance, { ...attempt, leavesEdit: true }, { error: new Error(edit) })
     }
@@ -104,8 +114,11 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
     declaration = declarationWrites(initial, result, version)
   }
 
-  // A later migration may still fail, so an earlier one stores only the initial values that it has used.
-  const keptInitialWrites = isLast ? initialWrites : usedInitialWrites(initialWrites, step.usedFields)
+  // Until the last migration, only the initial values that a step has used are stored. A later migration may
+  // still fail, and the other values would outlive a rollback.
+  const keptInitialWrites = isLastMigration
+    ? initialWrites
+    : usedInitialWrites(initialWrites, step.usedFields)
   const writes = [...keptInitialWrites, ...step.writes, ...declaration]
   const candidate = step.isDone
     ? toCandidate(toOutcome('published'), [name, 'publish', writes, []])
@@ -121,8 +134,7 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
 /** Returns the limits of a step that starts now. */
 function startStep({ guard, limits: { clock, maxEffectBytes } }: DraftState): StepLimits {
   const endsAt = clock.now() + timeSliceMs
-  // An effect escapes its rows, and a converted row may be larger than the original row.
-  const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
+  const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / effectBytesPerCharacter)
   const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
   return { onAccess: guard.assertInTime, isFull }
 }
@@ -142,12 +154,12 @@ function exceedsQuota({ draft, instance, entry }: StepInput, [, type, writes]: C
   return wouldExceed(staged ?? store, writes, before.bytes + maxGrowth)
 }
 
-/** An exception or a description of the problem, and the advice if it is not to correct the migration. */
+/** Why a migration has failed: an `error` or a `problem`. `fix` replaces the default advice. */
 type Cause = { readonly error?: unknown; readonly problem?: string; readonly fix?: string }
 
 /** Logs the failure of a migration, keeps this process from repeating it at once, and returns `failed`. */
 function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cause): Candidate {
-  const cause = problem ?? withoutFix(error).slice(0, 500)
+  const cause = problem ?? withoutFix(error).slice(0, maxCauseLength)
   const message = `The migration of ${instance.name} to version ${attempt.version} has failed: ${cause}`
   const advice =
     fix ??

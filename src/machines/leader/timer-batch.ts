@@ -22,6 +22,7 @@ import { type Candidate, toCandidate } from './limit-guard.ts'
  * remaining timers.
  */
 const maxChanges = 1000
+const maxLoggedKeyLength = 100
 
 interface Batch {
   readonly changes: Change[]
@@ -34,12 +35,16 @@ interface Batch {
   readonly usedRevision: Set<Instance>
 }
 
-/** Returns the effect of the batch. Its result is the number of changes, or {@link needsRevisions}. */
+/**
+ * Returns the effect of the batch. Its result is the number of changes, or {@link needsRevisions} if due
+ * timers are left only because their machines have used the revision.
+ */
 export function fireDueTimers(draft: DraftState, entry: ApplyContext): Uint8Array {
   const { clock } = draft.limits
   const startedAt = clock.now()
   const batch: Batch = { changes: [], failed: new Set(), usedRevision: new Set() }
   const hasRoom = fillBatch(draft, entry, batch, startedAt + timeSliceMs)
+  // Retries pause in proportion to the batch's duration, so that failing timers cannot occupy the leader.
   for (const { failures } of batch.failed) failures.timerRetries.pause(entry.elapsed, clock.now() - startedAt)
   const isLimitedByRevision = hasRoom && batch.usedRevision.size > 0 && nextTimer(draft, entry) !== null
   return encodeEffect(toOutcome(isLimitedByRevision ? needsRevisions : batch.changes.length), batch.changes)
@@ -54,7 +59,7 @@ function fillBatch(draft: DraftState, entry: ApplyContext, batch: Batch, endsAt:
   const { changes } = batch
   let bytes = 0
 
-  // The downtime is recorded first, because it determines which timers are due.
+  // Some machines' timers count the cluster's downtime (data/expiry.ts), so that is recorded first.
   for (const instance of draft.instances.values()) {
     const { store } = draft.rowsOf(instance)
     const writes = instance.clock.needsDowntime(store) ? instance.clock.read(store, entry).writes : []
@@ -69,6 +74,7 @@ function fillBatch(draft: DraftState, entry: ApplyContext, batch: Batch, endsAt:
     if (next === null) return true
     const candidate = runTimer(draft, entry, batch, next)
     bytes += candidate.effect.length
+    // A change that does not fit is dropped. Its timer stays due, and runs again in a later batch.
     if (changes.length > 0 && bytes > maxEffectBytes) break
     draft.apply(next.instance, candidate)
     changes.push(candidate.change)
@@ -118,7 +124,7 @@ function runTimer(draft: DraftState, entry: ApplyContext, batch: Batch, timer: M
   } catch (error) {
     batch.failed.add(instance)
     const problem = withoutFix(error)
-    const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, 100))}, and will be retried: ${problem}`
+    const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, maxLoggedKeyLength))}, and will be retried: ${problem}`
     instance.failures.timerRetries.log(entry.elapsed, () => instance.logError(message, error))
     const transaction = instance.begin(draft.rowsOf(instance).store)
     retryTimer(transaction, key, problem, entry)

@@ -1,6 +1,9 @@
 /**
- * Evaluates the command `upgradeStep` for draft.ts. The command takes the step that replica/due-work.ts finds
- * in the draft. Its result is `initialized`, that of a migration's step (migration-step.ts), or `idle`.
+ * Evaluates the command `upgradeStep` for draft.ts. The command takes one step to bring a machine's data up
+ * to date with the leader's release. replica/due-work.ts chooses the step, and describes each type.
+ *
+ * The result is `initialized` if the step has stored the initial values from `state()`, the result from
+ * migration-step.ts if it has run a migration, and otherwise `idle`.
  */
 
 import type { ApplyContext } from '../../common/api/state-machine.ts'
@@ -22,24 +25,27 @@ export function runUpgradeStep(draft: DraftState, instance: Instance, entry: App
     case 'initialize':
       return initialize(draft, instance, entry)
     case 'discard':
+      // Drops the staged copy of the store, which an abandoned migration was converting.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', [], []]))
     case 'record-version':
       // A staged copy is discarded here too, because it would not have the new version.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', versionWrites(step.version), []]))
     case 'record-declaration':
+      // Records the fields of this release's `state()`, for comparison with the next release.
       return draft.apply(instance, toCandidate(idle, [name, 'write', step.writes, []]))
     case 'migrate':
       return draft.apply(instance, migrate({ draft, instance, entry, due: step.migration }))
   }
 }
 
-/** Takes the following step instead if the initial values do not fit into an effect. */
+/** Stores the missing initial values. If they do not fit into an effect, takes the next step instead. */
 function initialize(draft: DraftState, instance: Instance, entry: ApplyContext): Uint8Array {
   const [, writes] = draft.withInitialValues(instance, entry)
   const candidate = toCandidate(toOutcome('initialized'), [instance.name, 'write', writes, []])
   if (draft.guard.fits(candidate.effect)) return draft.apply(instance, candidate)
 
   const error = draft.guard.tooLarge(`The function state() of ${instance.name}`, candidate.effect)
+  // This flag makes `nextUpgradeStep` skip the initialization, so the recursion ends.
   instance.failures.areInitialValuesTooLarge = true
   instance.logError(error.message, error)
   return runUpgradeStep(draft, instance, entry)
