@@ -1,8 +1,8 @@
 /**
  * The membership changes that a caller can request: their types, their validation, and the lookup of names.
  *
- * `MembershipChange` is public API, and a follower sends a `RequestedChange` to the leader, which may run
- * another release. Applying an entry uses none of this code, so it does not depend on the format level.
+ * These types must stay compatible: `MembershipChange` is public API, and a follower sends a
+ * `RequestedChange` to a leader that may run another release. Applying an entry uses none of this code.
  */
 
 import { isNodeId, isObject } from '../../base/validate.ts'
@@ -94,7 +94,7 @@ export function validateChange(value: unknown): string | null {
   return validateConfState({ ...emptyConfState, voters, learners })
 }
 
-/** Returns whether a value from a peer is a valid {@link RequestedChange}. */
+/** Returns whether a value from a peer is a valid {@link RequestedChange}, which gives members by id only. */
 export function isRequestedChange(value: unknown): boolean {
   if (isObject(value) && 'revoke' in value)
     return Object.keys(value).length === 1 && isMemberName(value['revoke'])
@@ -129,7 +129,7 @@ export function resolveChange(change: MembershipChange, membership: Membership):
   if ('update' in change) return { ...change, update: resolve(change.update) }
   if (!('remove' in change)) return change
   // The name may belong to a former member (see `membership.ts`). Removing an evicted member keeps it from
-  // returning. Removing a rejoining member ends the wait for its new id.
+  // returning. Removing a member that has lost its storage cancels its pending rejoin.
   const former = [...membership.evicted, ...membership.rejoining].find(([, name]) => name === change.remove)
   return { remove: former?.[0] ?? resolve(change.remove) }
 }

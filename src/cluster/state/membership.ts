@@ -1,5 +1,5 @@
 /**
- * The replicated membership, and how committed entries change it (§6).
+ * The replicated membership, and how committed entries change it (Raft paper §6).
  *
  * Every member must compute the same membership from the same entries, and snapshots store it. A change to
  * these rules or to the encoding therefore needs a new format level. `membership-change.ts` validates what a
@@ -9,8 +9,8 @@
  *
  * - It is removed. Its id can never be added again.
  * - It is evicted, after a long silence or `leave()`. It may return under its id.
- * - It is replaced, because it has lost its storage. Its id is removed, and its name is rejoining until it is
- *   added with a new id. If it was a voter, it leaves a vacancy until it votes again.
+ * - It is replaced, because it has lost its storage. Its id is removed, and `rejoining` lists its name until
+ *   it is added with a new id. If it was a voter, `vacancies` lists its name until it is a voter again.
  */
 
 import { isNodeId } from '../../base/validate.ts'
@@ -29,8 +29,8 @@ import {
 } from '../api/members.ts'
 
 /**
- * What a configuration change does besides changing the `ConfState`. It is stored in the context, as JSON,
- * such as `{"addresses":{"4":"10.0.0.4:7000"},"names":{"4":"app-3"}}`. Any other context is ignored.
+ * What a configuration change does besides changing the `ConfState`. It is stored as JSON in the `context`
+ * bytes of the change, such as `{"addresses":{"4":"10.0.0.4:7000"},"names":{"4":"app-3"}}`.
  */
 export interface ChangeContext {
   readonly addresses?: Addresses
@@ -56,9 +56,9 @@ export interface Membership {
   readonly confState: ConfState
   /** The index of the last requested change. Leaving a joint configuration automatically does not count. */
   readonly confIndex: LogIndex
-  /** The declared number of voters. */
+  /** The number of voters that the cluster should have. */
   readonly voterCount: number
-  /** The highest number of voters in any earlier configuration. */
+  /** The highest number of voters in any earlier configuration. It shows whether voters have been lost. */
   readonly mostVoters?: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
@@ -71,8 +71,8 @@ export interface Membership {
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
   /**
-   * The storage ids of the members that were admitted after the cluster was bootstrapped, in order of
-   * admission. Evicted members are included.
+   * The storage id of each member that joined after the bootstrap, including evicted members, in order of
+   * admission. An admission is an entry that binds a member to its storage, so that a wiped disk is detected.
    */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** The names of the former members that may rejoin under their id, oldest first. */
@@ -137,6 +137,7 @@ export function encodeMembership(membership: Membership): string {
 }
 
 export function decodeMembership(json: string): Membership {
+  // Despite the cast, the maps and sets are still arrays, which the constructors below accept.
   const parsed = JSON.parse(json) as Membership
   const { vacancies, rejoining, addresses, names, storageIds, evicted, removed, revoked } = parsed
   return {
@@ -174,6 +175,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
   const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
   return {
     confState,
+    // A `null` change leaves a joint configuration automatically.
     confIndex: change === null ? before.confIndex : index,
     voterCount,
     mostVoters: Math.max(before.mostVoters ?? 0, before.confState.voters.length),
@@ -241,6 +243,7 @@ function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
     const fields = JSON.parse(decodeText(context)) as ChangeContext
+    // The defaults only let an absent field pass the checks.
     const { addresses = {}, names = {}, evicted = [], revoked = [], voterCount = 1 } = fields
     const isValid =
       isAddresses(addresses) && isAddresses(names) && evicted.every(isNodeId) && revoked.every(isMemberName)

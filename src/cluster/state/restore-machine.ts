@@ -1,6 +1,6 @@
 /**
- * The two steps of the applier's restore that must read a snapshot to its end: `readVerified` to reach the
- * checksum, and `restoreMachine` to learn whether the state machine has read everything.
+ * Two helpers for restoring a snapshot. Both read it to its end: `readVerified` to reach the checksum, and
+ * `restoreMachine` to learn whether the state machine has read everything.
  */
 
 import { isObject } from '../../base/validate.ts'
@@ -9,9 +9,9 @@ import type { AnyStateMachine, VersionContext } from '../../common/api/state-mac
 import { ChunkReader, concatChunks } from '../../common/encoding/chunks.ts'
 
 /**
- * Calls `load` with a reader of `source`, and then reads the rest of `source`, even if `load` has failed. The
- * checksum is verified after the last chunk, so corruption is reported instead of the error that the bad
- * data caused.
+ * Calls `load` with a reader of `source`, and then reads the rest of `source`, even if `load` has failed.
+ * `source` verifies the checksum after its last chunk, so the caller learns of the corruption rather than of
+ * the error that the corrupt data caused in `load`.
  * @throws the error of `source`, unchanged, or else the error of `load`
  */
 export async function readVerified<T>(
@@ -49,8 +49,8 @@ export async function restoreMachine(
   if (machine.restoreFrom === undefined)
     return callStateMachine('restore', async () => machine.restore?.(await concatChunks(chunks), context))
 
-  // A chunk that arrives after `restoreFrom` has returned is late. That includes a chunk that goes to a
-  // reader which the state machine has left running, so every read goes through `next`.
+  // A chunk is late if it arrives after `restoreFrom` has returned. Every read goes through `next`, which
+  // therefore also detects a late chunk that goes to a reader that the state machine has left running.
   const restore = { hasReturned: false, hasLateChunk: false }
   async function next(): Promise<Uint8Array | null> {
     const { done, value } = (await chunks.next()) as IteratorResult<Uint8Array, undefined>
@@ -68,7 +68,7 @@ export async function restoreMachine(
     restore.hasReturned = true
   })
 
-  // The remaining chunks are read only so that `next` sees them.
+  // Any bytes that remain set `hasLateChunk`.
   while ((await next()) !== null) continue
   if (!restore.hasLateChunk) return
   const message =
@@ -79,9 +79,11 @@ export async function restoreMachine(
 class EarlyReturnError extends Error {}
 
 /**
- * Returns whether the state machine may have thrown in order to keep its data. After the other failures, not
- * even an unchanged snapshot shows that the data is intact. A reader that was left running can still change
- * it, and after a failed system call, the snapshot may come from a cache of a file that is truncated.
+ * Returns whether a failed restore may be a deliberate refusal by the state machine. The caller then takes a
+ * snapshot to check whether the previous data is intact. That check is unreliable after two kinds of failure,
+ * which therefore do not count:
+ * - `restoreFrom` returned early. A reader that it left running can still change the data.
+ * - A system call failed. A file may be truncated while the snapshot still reads its cached contents.
  */
 export function mayBeRefusal(error: unknown): boolean {
   if (!(error instanceof StateMachineError)) return false

@@ -53,7 +53,10 @@ export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResul
   return { kind: 'codecFailure', bytes: encodeText(problem) }
 }
 
-/** Converts the result in an effect, which the leader has already encoded. */
+/**
+ * Converts the result of a command that only the leader has run (`api/effects.ts`). `text` is already
+ * encoded, and is wrapped in an array if it is a rejection.
+ */
 export function fromEffect({ text, version }: EffectResult): EncodedResult {
   return typeof text === 'string' || isBytes(text)
     ? { kind: 'value', bytes: toBytes(text), version }
@@ -79,7 +82,7 @@ function decodeRejection(bytes: Uint8Array): CommandRejectedError {
   }
 }
 
-/** A longer reason would let rejections fill the memory that is meant for keys. */
+/** Limits the size of a summary, which counts toward the memory limit of the idempotency keys. */
 const maxReasonLength = 64
 
 /**
@@ -106,7 +109,7 @@ function versionError(version: number, bound: string): ResultOutdatedError {
 
 /**
  * Returns the value, or the error for the proposer.
- * @param readable - the versions that the caller understands. No migration converts a cached value
+ * @param readable - the data versions that the caller understands. A cached value is never migrated
  */
 export function decodeResult(
   { kind, bytes, version = 1 }: EncodedResult,
@@ -127,9 +130,9 @@ export function decodeResult(
 }
 
 /**
- * Returns a copy of a result in the form in which results are cached. The copy includes the revision of the
- * command. If a retry reported its own revision, the caller could get a higher fencing token than a later
- * holder of the lock has.
+ * Encodes a result for the cache: the kind and version, the revision of the command, and a copy of the bytes.
+ * A retry must report that original revision, because revisions serve as fencing tokens. With its own
+ * revision, the retry could get a higher token than a later holder of the lock.
  */
 export function packResult({ kind, bytes, version = 1 }: EncodedResult, revision: Revision): Uint8Array {
   const tag = ((version - 1) << kindBits) | kinds.indexOf(kind)

@@ -1,6 +1,6 @@
 /**
  * The replicated state of client sessions, with which `command-executor.ts` deduplicates retried commands
- * (thesis §6.3). A session caches the result of each command, which can end in two ways:
+ * (thesis §6.3). A session caches the result of each command until one of two things happens:
  *
  * - The client acknowledges the result. The result is then deleted, and its sequence number is never
  *   executed again.
@@ -32,7 +32,7 @@ interface SessionState {
   lastUsed: Revision
   /** The sequence number up to which all results have been deleted. */
   acknowledged: number
-  /** The elapsed time after which the session is closed. */
+  /** The cluster's elapsed time, in milliseconds, after which the session is closed. */
   expiresAt: number
   /** Unacknowledged results by sequence number. */
   readonly results: Map<number, CachedResult>
@@ -47,6 +47,8 @@ interface CachedResult {
 
 /** The size of a record without its value, approximately. */
 const resultOverhead = 64
+/** Three varints of up to 8 bytes each. */
+const maxSessionRecordBytes = 24
 const noBytes = /* @__PURE__ */ new Uint8Array(0)
 
 export class SessionTable {
@@ -89,11 +91,10 @@ export class SessionTable {
   /**
    * Opens a session at `revision`, and evicts the least recently used session if there are too many.
    *
-   * The revision alone would not do as an id. A cluster that is created again, or restored under a wrong
-   * clock, repeats its revisions. A client of the old cluster would then share a session with a client of
-   * the new cluster, and get that client's cached results for commands that were never applied. A random
-   * number alone would not do either, because a second copy of the entry could reopen a session that has
-   * been closed.
+   * The id combines the revision with a random number. The revision alone can repeat in a cluster that is
+   * created again, or restored while a clock is wrong. A client of the old cluster would then share a session
+   * with a client of the new one, and get cached results for commands that were never applied. With the
+   * random number alone, a duplicate of the log entry could reopen a closed session.
    * @param nonce - a random number for each session, so that a client cannot derive the id of another session
    * from its own session id
    */
@@ -130,8 +131,8 @@ export class SessionTable {
   }
 
   /**
-   * Returns whether a lookup would return `'new'`. This method changes nothing, so a call on only one replica
-   * does not make the replicas diverge.
+   * Returns whether {@link SessionTable.lookUp} would return `'new'`. This method changes nothing, so a call
+   * on only one replica does not make the replicas diverge.
    */
   isNew({ session: id, sequence, acknowledged }: RequestId): boolean {
     const session = this.#sessions.get(id)
@@ -155,6 +156,7 @@ export class SessionTable {
     session.expiresAt = elapsed + this.#limits.sessionIdleMs
     this.#acknowledge(session, acknowledged)
     this.#touch(session)
+    // A result that has been discarded is empty.
     const cached = session.results.get(sequence)?.bytes
     return sequence <= session.acknowledged || cached?.length === 0 ? 'session-expired' : (cached ?? 'new')
   }
@@ -208,9 +210,9 @@ export class SessionTable {
   #acknowledge(session: SessionState, sequence: number): void {
     if (sequence <= session.acknowledged) return
     session.acknowledged = sequence
-    for (const [cached, result] of session.results) {
-      if (cached > sequence) continue
-      session.results.delete(cached)
+    for (const [cachedSequence, result] of session.results) {
+      if (cachedSequence > sequence) continue
+      session.results.delete(cachedSequence)
       this.#discard(result)
       this.#changes?.set(result.key, null)
     }
@@ -218,5 +220,9 @@ export class SessionTable {
 }
 
 function encodeSession({ lastUsed, acknowledged, expiresAt }: SessionState): Uint8Array {
-  return new ByteWriter(24).uvarint(lastUsed).uvarint(acknowledged).uvarint(expiresAt).view()
+  return new ByteWriter(maxSessionRecordBytes)
+    .uvarint(lastUsed)
+    .uvarint(acknowledged)
+    .uvarint(expiresAt)
+    .view()
 }

@@ -6,7 +6,7 @@
  *     frame  = length:u32 (key value)*
  *
  * `end` is a frame of length 0. The length of a frame is big-endian. A key and a value are each preceded by
- * their length as a varint (`records.ts` lists the keys). Version 4 has no records of the type `outcomes`.
+ * their length as a varint (`records.ts` lists the keys). Format version 4 has no `outcomes` records.
  */
 
 import { isUnsupportedFormat } from '../../base/errors.ts'
@@ -28,6 +28,8 @@ const versions = { oldest: 4, current: 5 }
  * long.
  */
 const frameBytes = 64 * 1024
+/** The size of the `length` field of a frame. */
+const lengthBytes = 4
 
 /**
  * Returns the chunks of a header. The header holds the state as of this call, even if the chunks are
@@ -40,14 +42,15 @@ export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
 function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
   const writer = new ByteWriter().raw(Uint8Array.of(...magic, versions.current))
   // The length of a frame is filled in once the frame is complete. The last length stays 0, and is `end`.
-  let start = writer.reserve(4)
+  let start = writer.reserve(lengthBytes)
   for (const [i, [key, value]] of records.entries()) {
     writer.text(key).bytes(value)
     const isFull = writer.length >= frameBytes
     if (!isFull && i < records.length - 1) continue
-    writer.setUint32(start, writer.length - start - 4)
+    writer.setUint32(start, writer.length - start - lengthBytes)
+    // The next buffer has room for the record that exceeds `frameBytes`.
     if (isFull) yield writer.take(2 * frameBytes)
-    start = writer.reserve(4)
+    start = writer.reserve(lengthBytes)
   }
   yield writer.view()
 }
@@ -55,6 +58,7 @@ function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
 /**
  * Reads the header, and leaves `data` at the state machine's bytes.
  * @param tracksChanges - enables {@link SystemState.takeChanges} on the returned state
+ * @param pause - lets other work run during a long read
  * @throws StorageError if the header is malformed
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the header has another format version or an unknown record
  */
@@ -93,8 +97,7 @@ export async function readHeader(
   // Another implementation of this format may write no records. The snapshot's metadata then supplies the
   // membership.
   if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
-  // A restore or a recovery stores the state under a later index than the index at which the state
-  // was captured.
+  // Restoring a backup or recovering a cluster gives the snapshot a later index than its records hold.
   if (index !== state.index) state.skipTo(index)
   state.term = term
   return state

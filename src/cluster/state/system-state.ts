@@ -16,10 +16,13 @@ import { assertKnownRecords, type RecordChanges, type StateRecord } from './reco
 import { SessionTable } from './session-table.ts'
 
 /**
- * How far `skipTo` advances a revision that has already reached the new index. The new index is derived from
- * the time, so such a revision shows that a clock was wrong.
+ * How far `skipTo` advances the revision if it is not below the new index, which happens only after a wall
+ * clock was wrong.
  */
 const fallbackRevisions = 1e9
+
+/** Five varints of up to 8 bytes each. */
+const maxAppliedRecordBytes = 40
 
 interface Options {
   /** Enables {@link SystemState.takeChanges}, which an on-disk state machine needs. */
@@ -36,23 +39,26 @@ export class SystemState {
    * effect also takes a revision, as does opening or closing a session.
    */
   revision: Revision = 0
-  /** The time of the last applied command. The timestamp is 0 before the first command. */
+  /** The wall time of the last applied command, or 0 before the first command. */
   timestamp = 0
+  /** How long the cluster had run at that command, by monotonic clocks. */
   elapsed = 0
   membership: Membership = emptyMembership
   /** The version of the application in effect. */
   version = 1
+  /** The version of quorate's own replicated formats in effect. */
   formatLevel = 1
   /**
-   * The last applied effect. Snapshots include it, or else a restored follower would skip an effect that the
-   * others apply. A state machine with effects is never on disk, so `takeChanges` omits the head.
+   * The id of the last applied effect, if the log stores effects in place of commands (`api/effects.ts`). An
+   * effect is applied only if it follows `head`, so snapshots must include it. `takeChanges` omits it,
+   * because a state machine with effects is never on disk.
    */
   head: EffectId = noEffect
   readonly sessions: SessionTable
   readonly keys: IdempotencyKeys
   /** Collects the changed records of the sessions and the keys. `null` unless changes are tracked. */
   readonly #changes: RecordChanges | null
-  /** The values as of the last `takeChanges`. They rarely change, so they are not stored at each commit. */
+  /** The values as of the last `takeChanges`, which returns them only if they have changed. */
   #stored: Pick<SystemState, 'membership' | 'version' | 'formatLevel'>
 
   /**
@@ -96,8 +102,8 @@ export class SystemState {
   }
 
   /**
-   * Continues at the index that a restore or a recovery has derived from the time. The revision continues at
-   * that index too, so that no fencing token is issued twice. See `operations/skip-ahead.ts`.
+   * Jumps to the index that a restored or recovered cluster has derived from the wall time. Revisions serve
+   * as fencing tokens, so the revision jumps too, past those of the old cluster (`operations/skip-ahead.ts`).
    */
   skipTo(index: LogIndex): void {
     this.index = index
@@ -119,7 +125,7 @@ export class SystemState {
   }
 
   #encodeApplied(): Uint8Array {
-    const writer = new ByteWriter(40).uvarint(this.index).uvarint(this.term)
+    const writer = new ByteWriter(maxAppliedRecordBytes).uvarint(this.index).uvarint(this.term)
     return writer.uvarint(this.timestamp).uvarint(this.elapsed).uvarint(this.revision).view()
   }
 

@@ -1,11 +1,12 @@
 /**
- * Owns the versions of a node, and changes them on behalf of the applier. `cluster/versions/` decides when
- * such a change is appended to the log, and `common/api/version-range.ts` defines the kinds of version.
+ * Applies the log entries that activate or revert a version of the application. An activation puts a version
+ * into effect. `cluster/versions/` decides when such entries are appended, and `common/api/version-range.ts`
+ * defines the kinds of version.
  *
- * A node stores a version with its identity, outside the log, so that earlier code can neither start nor
- * join, and finds that out without replaying the log. The node does so before it applies the activation. If
- * the state machine logs the effects of its commands, as machines do (`api/effects.ts`), the node waits until
- * a migration has completed, because until then the activation can be reverted.
+ * A node also stores a version with its identity, outside the log, so that earlier code is refused at a start
+ * or a join without replaying the log. The node normally raises this stored version before it applies an
+ * activation. If the log holds the effects of commands (`api/effects.ts`), an activation can be reverted
+ * until a migration has completed, so the node raises the stored version only then.
  *
  * The format level is a separate number, which describes quorate's own entries and snapshots. It also has a
  * value in effect, a stored value and a supported value, but it is never reverted.
@@ -59,6 +60,7 @@ export class VersionChanges {
     return this.#upgrade?.confirmedVersion(term) ?? Infinity
   }
 
+  /** Returns the earliest version whose code can run on the state. No revert goes below it. */
   requiredVersion(state: SystemState): number {
     return this.#upgrade?.requiredVersion ?? state.version
   }
@@ -79,13 +81,14 @@ export class VersionChanges {
     await this.storeAndCheck(target)
     state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
     while (state.version < target.version) await this.#enter(state, state.version + 1)
-    // Only the activation of the first version has no `confIndex`. It can never be reverted.
+    // Only the activation of the version with which the cluster starts has no `confIndex`. Making that
+    // version required prevents its revert.
     if (target.confIndex === null) this.#upgrade?.require(target.version)
   }
 
   /** Lowers the version in effect toward `target`. Returns `undefined` if the version does not change. */
   revert(state: SystemState, target: number): Promise<void> | undefined {
-    // The last step of a migration may have been in flight when the leader appended this entry.
+    // A migration may have completed, and raised the required version, since the leader appended this entry.
     const version = Math.max(target, this.requiredVersion(state))
     return version < state.version ? this.#enter(state, version) : undefined
   }
@@ -101,9 +104,9 @@ export class VersionChanges {
   }
 
   /**
-   * Raises the stored version and format level before the state reaches the given values, and then checks
-   * that this release supports them. With effects, only the format level is stored and checked here, and
-   * `storeAfterMigration` raises the stored version.
+   * Raises the stored version and format level to the given values, and then checks that this release
+   * supports them. Call it before the state reaches those values. With effects, it covers only the format
+   * level, and `storeAfterMigration` raises the stored version.
    * @throws the errors of {@link assertSupported}
    */
   async storeAndCheck({ version, formatLevel }: ClusterVersion): Promise<void> {
@@ -118,9 +121,8 @@ export class VersionChanges {
    * With effects, raises the stored version to the required version. Returns `undefined` if there is nothing
    * to store.
    *
-   * Only a completed migration therefore makes earlier code refuse its next start. Until that start, a
-   * member whose release lacks the migration keeps running, because applying effects needs none of the
-   * application's code.
+   * A member whose release lacks the completed migration is refused at its next start. Until then it keeps
+   * running, because applying effects needs none of the application's code.
    */
   storeAfterMigration(): Promise<void> | undefined {
     const identity = this.#identity

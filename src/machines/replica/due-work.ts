@@ -1,8 +1,10 @@
 /**
- * Decides which work of its own the leader has for a machine: its timers, and the next step of its upgrade.
+ * Decides which commands the leader must propose for a machine without a caller: firing its timers, and the
+ * next step of its upgrade. `common/api/version-range.ts` defines the kinds of version.
  *
- * Each question is asked twice. The leader asks it about the applied rows to decide whether to propose a
- * command (leader/leader-work.ts), and again about the rows of its draft when it evaluates that command.
+ * The leader calls these functions on the applied rows to decide whether to propose a command
+ * (leader/leader-work.ts). When it runs the command, it calls them again on its draft, which is the applied
+ * rows plus the changes in flight.
  */
 
 import type { ApplyContext } from '../../common/api/state-machine.ts'
@@ -18,9 +20,11 @@ type Rows = Readonly<MachineRows>
 export type UpgradeStep =
   /** Stores the missing initial values. */
   | { readonly type: 'initialize' }
-  /** Discards the staged copy of an abandoned migration. */
+  /** Discards the staged copy: the copy of the store that an abandoned migration was converting. */
   | { readonly type: 'discard' }
+  /** See {@link versionToRecord}. */
   | { readonly type: 'record-version'; readonly version: number }
+  /** Records the fields that this release declares (releases/edits.ts). */
   | { readonly type: 'record-declaration'; readonly writes: readonly Write[] }
   /** Runs the next step of a migration. */
   | { readonly type: 'migrate'; readonly migration: VersionedMigration }
@@ -31,8 +35,8 @@ export function nextUpgradeStep(
   { store, staged }: Rows,
   { term, version: activeVersion }: Pick<ApplyContext, 'term' | 'version'>,
 ): UpgradeStep | null {
-  // A release that is behind stores its initial values later, together with its migration. Otherwise they
-  // would outlive a rollback, and take precedence over the initial values of the corrected release.
+  // If the data needs a migration first, `lacksValues` is false, and the migration stores the initial values.
+  // Stored earlier, they would outlive a rollback and override those of a corrected release.
   const lacksValues = !instance.isServable && lacksInitialValues(instance.assess(store))
   if (lacksValues && !instance.failures.areInitialValuesTooLarge) return { type: 'initialize' }
 
@@ -79,10 +83,10 @@ export function dueMigration(
 }
 
 /**
- * Returns the reached version that the leader should record without running a migration, or `null`. That
- * also deletes the record of a failed migration. There are two occasions:
- * - Another machine has completed the migration to version 3, for example, and this machine has no migration
- *   for that version. Its data has then reached version 3 as it is.
+ * Returns the version that the leader should record as reached without running a migration, or `null`.
+ * Recording a version also deletes the record of a failed migration. There are two occasions:
+ * - Another machine has completed its migration to a version for which this machine has none. This machine's
+ *   data has then reached that version unchanged.
  * - A migration has failed, and its release has been rolled back, so the record of the failure is obsolete.
  */
 function versionToRecord({ name, machine, upgrade }: Instance, store: Store): number | null {
@@ -94,8 +98,8 @@ function versionToRecord({ name, machine, upgrade }: Instance, store: Store): nu
   const failure = failureOf(store)
   if (failure === undefined) return hasData(store) && target > reached ? target : null
 
-  // A failed migration that this release lacks has been rolled back, unless it has the required version.
-  // If the data reached that version without it, the members whose release has the migration would stop.
+  // If this release lacks the failed migration, assume a rollback, unless that migration leads to the
+  // required version. Recording that version without the migration would stop the members that have it.
   const isRolledBack = !machine.migrations.has(failure.version) && failure.version !== upgrade.requiredVersion
   return isRolledBack ? Math.max(reached, target) : null
 }

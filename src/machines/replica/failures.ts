@@ -1,24 +1,24 @@
 /**
- * What has failed for one machine while this process was the leader, so that the process does not repeat it
- * at once. This state is not replicated, because another process may have corrected code. Unlike the draft,
- * it outlasts a term.
+ * Remembers which work of one machine has failed while this process was the leader, so that the process does
+ * not repeat that work at once, even in a later term. This state is not replicated, because another process
+ * may have corrected code.
  */
 
 import type { Clock } from '../../common/time/clock.ts'
 import { RetryLimiter } from './retry-limiter.ts'
 
-/** Identifies a run of the application's code. A timer has its due time and its key. */
+/** Identifies a migration, or the handler of a timer by the timer's due time and key. */
 export type Work = 'migration' | `timer ${number} ${string}`
 
 const firstRetryDelayMs = 5000
 
 export class LeaderFailures {
   readonly timerRetries: RetryLimiter = new RetryLimiter()
-  /** Whether the initial values have not fitted into an effect. */
+  /** Whether the machine's initial values have exceeded the size limit of a command's effect. */
   areInitialValuesTooLarge = false
   /** The version of the migration that last failed, or 0. */
   failedVersion = 0
-  /** The latest work that was too slow. */
+  /** The latest work that was too slow. It fails at once the next time (leader/limit-guard.ts). */
   slowWork: Work | null = null
   readonly #onMigrationRetry: () => void
   #retryDelayMs = firstRetryDelayMs

@@ -1,7 +1,7 @@
 /**
- * Makes a query wait until the leader has stored the initial values of its machine, at most once per term.
- * The member proposes that command itself. If each member used its own initial values, a random value such as
- * a signing key would differ between linearizable reads.
+ * Makes a query wait, at most once per term, until the leader has stored the initial values of its machine.
+ * The member that runs the query proposes the command that stores them. If each member used its own initial
+ * values, a random value such as a signing key would differ between linearizable reads.
  *
  * If a field is still missing after the command, the leader's release lacks that field, and the member uses
  * its own initial value for that term.
@@ -36,7 +36,8 @@ export class InitialValuesWait {
   admitQuery(instance: Instance): void {
     if (instance.isServable) return
     const assessment = instance.assess(instance.store)
-    // A `start-problem` concerns only a new machine, but this member may just have yet to apply the data.
+    // A `start-problem` means that this release cannot initialize the machine. The query waits then too,
+    // because the machine may already have data that this member has not applied yet.
     if (!lacksInitialValues(assessment) && !hasCause(assessment, 'start-problem')) return
 
     const { name } = instance
@@ -49,7 +50,7 @@ export class InitialValuesWait {
   async #ask(name: string, term: Term): Promise<void> {
     const { config, reads } = this.#environment
     this.#pending.add(name)
-    // The proposal is deferred, because the query runs within a pass of the node.
+    // The proposal is deferred, because the query runs inside the node's main loop.
     await nextTurn(config.clock)
     try {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })

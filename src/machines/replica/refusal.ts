@@ -31,7 +31,8 @@ export function findRefusal(
     case 'uninitialized':
       return null
     case 'new': {
-      // The initial values are migrated at once, but may still be behind, for example if a migration fails.
+      // The machine has no data yet. Its initial values pass through the migrations when they are created,
+      // but may still end below the needed version, for example if a migration fails.
       const [store] = instance.withInitialValues(rows.store, activeVersion)
       const neededVersion = Math.max(callerMinVersion, instance.machine.minVersion)
       if (dataVersion(store) >= neededVersion) return null
@@ -46,7 +47,7 @@ export function findRefusal(
   }
 }
 
-/** The reason depends on whether the missing migration can run. */
+/** Refuses a call that needs a later data version. The call waits only if the migration can still run. */
 function refuseBehind(instance: Instance, rows: Readonly<MachineRows>, versions: Versions): RefusedError {
   const problem = `The machine ${instance.name} is paused until its data has version ${versions.neededVersion} instead of ${dataVersion(rows.store)}`
   const failure = describeFailure(instance, rows)
@@ -81,8 +82,8 @@ function describeObstacle(instance: Instance, { neededVersion, activeVersion }: 
 }
 
 /**
- * The arguments and results of a call have the shape of the caller's release. A caller that loads a row and
- * saves it again would otherwise store the old shape after the migration.
+ * Refuses an outdated caller. Arguments and results have the shape of the caller's release, so a caller that
+ * loads a row and saves it again would store the old shape after a migration.
  * @throws RefusedError if this release no longer handles the caller's version
  */
 export function assertCaller({ name, machine }: Instance, { version }: VersionRange): void {

@@ -19,13 +19,14 @@ export class Replica {
   /** The machines of this release, in the order of their names. */
   readonly instances: Map<string, Instance> = new Map()
   /**
-   * The machines of this release, and the machines that only another release defines. If this member dropped
-   * the data of the latter, all members would lose that data once this member leads and sends its snapshot.
+   * `instances`, plus the machines that only another release defines. This member keeps their data too.
+   * Otherwise a snapshot that it sends as the leader would delete that data on other members.
    */
   readonly allInstances: Map<string, Instance> = new Map()
   readonly upgrade: MachineUpgrade
   /** Replaced once, when the node has started. */
   host: Host = noHost
+  /** The machines and fields that the application has dropped on purpose. */
   readonly #droppedNames: readonly string[]
 
   constructor(machines: Machines, supportedVersion: number, droppedNames: readonly string[]) {
@@ -56,7 +57,7 @@ export class Replica {
     throw argumentError(summary, '', method)
   }
 
-  /** Also serves the effects and snapshots of a machine that this release lacks. */
+  /** Without `machine`, creates an instance that only holds the data of a machine that this release lacks. */
   findOrCreate(name: string, machine: ResolvedMachine = unknownMachine): Instance {
     const create = (): Instance =>
       new Instance(examineRelease(name, machine, this.upgrade.supportedVersion, this.#droppedNames), this)
@@ -70,7 +71,7 @@ export class Replica {
       .find(({ store }) => fieldsInUse(store).length > 0)?.name
   }
 
-  /** Later changes do not affect the result. */
+  /** Returns the state for a snapshot. Later changes do not affect the result. */
   capture(): StoredMachines {
     const machines = new Map(this.#withData().map(([name, instance]) => [name, instance.capture()]))
     const { activeVersion, requiredVersion } = this.upgrade
@@ -85,7 +86,7 @@ export class Replica {
   }
 
   checksum(): string {
-    // Of the events, only the last sequence number counts, because members may retain different numbers.
+    // Of the events, only the last sequence number counts, because members may retain more or fewer events.
     const summary = this.#withData().map(([name, { rows, history }]) => [
       name,
       rows.store.checksum,

@@ -4,9 +4,11 @@
  * occupy the leader all the time.
  */
 
-/** Retries take at most about a fiftieth of the leader's time. */
+/**
+ * A pause lasts this many times as long as the failed batch, so retries take about 2% of the time at most.
+ */
 const pauseFactor = 50
-/** Lets the retries that fall due at nearly the same time share an entry. */
+/** Lets the retries that fall due at nearly the same time share a log entry. */
 const minPauseMs = 100
 const logIntervalMs = 10_000
 

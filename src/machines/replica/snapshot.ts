@@ -3,9 +3,9 @@
  * its length as a big-endian uint32. A record is a JSON array (`SnapshotRecord`), followed by the values that
  * are encoded as bytes, which are its attachments (common/encoding/encoded.ts).
  *
- * `format` is the first record, and `end` the last. `required` is the required version, if that is below the
- * version in effect. The `rows`, `staged` and `events` records belong to the `machine` record before them.
- * `staged` has the rows of the copy that a migration converts.
+ * `format` is the first record, and `end` the last. `required` holds the earliest version whose code can run
+ * on the data, if that is below the version in effect. The `rows`, `staged` and `events` records belong to
+ * the `machine` record before them. `staged` has the rows of the copy that a migration converts.
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
@@ -56,7 +56,7 @@ const recordBytes = 64 * 1024
 const itemBytes = 32
 
 export async function* writeSnapshot(stored: StoredMachines, slice: TimeSlice): AsyncGenerator<Uint8Array> {
-  // Each record adds its attachments to this array when it is created.
+  // `recordsOf` fills this array with the attachments of the record that it yields, and `splice` empties it.
   const attachments: Uint8Array[] = []
   for (const record of recordsOf(stored, attachments)) {
     const bytes = toBytes(attach(JSON.stringify(record), attachments.splice(0)))
