@@ -10,10 +10,10 @@
  * `timeoutMs` passes                  failed                                  after at most `graceMs`
  * A graceful stop can wait no longer  interrupted                             when the function settles
  * The node stops                      interrupted                             at once
- * The lease ends                      none, because a late success counts
+ * The lease ends                      none yet: a later success still completes the slot
  * ```
  *
- * A function **may have given up** if it has taken its signal, and returns after the abort.
+ * A function **may have given up** if it has read the property `signal`, and returns after the abort.
  */
 
 import { describeCause } from '../../../base/errors.ts'
@@ -76,7 +76,10 @@ export class Attempt {
   readonly #finished = new AbortController()
   /** Is decided once, by the first of the events in the table above that has an outcome. */
   #result: AttemptResult | 'undecided' = 'undecided'
-  /** While the function blocks the process, the lease can expire without the loss being noticed. */
+  /**
+   * Whether `leaseEnded` has fired. The flag stays false if the lease expires while the function blocks the
+   * process, until a timer runs or the signal is read.
+   */
   #hasNoticedLoss = false
 
   constructor(context: ClientContext, options: AttemptOptions) {
@@ -136,9 +139,9 @@ export class Attempt {
   async #callFunction(): Promise<void> {
     const { run, grant } = this.#options
     try {
-      // The function cannot have given up because of a loss that nobody has noticed.
+      // The flag is used instead of the signal, because a function that never saw the abort has not given up.
       checkJobResult(await runCallback(run, grant, this.#runController.signal, () => this.#hasNoticedLoss))
-      // An unnoticed loss is still logged.
+      // If the lease has expired unnoticed, this logs the warning, which does not change the outcome.
       this.#noticeLoss()
       if (this.#result === 'undecided') this.#result = { outcome: 'completed', error: '' }
     } catch (error) {

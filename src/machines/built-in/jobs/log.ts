@@ -43,6 +43,7 @@ export class JobLog {
     }
 
     for (const { outcome, from, to, reason } of job.history) {
+      // Only the records that the previous row lacked are logged.
       if (previous?.history.some((old) => old.outcome === outcome && old.to === to) === true) continue
       if (outcome === 'failed')
         this.#log('error', `has given up a slot after its last attempt: ${reason}`, { slot: to })
@@ -85,8 +86,9 @@ export class JobLog {
   }
 
   /**
-   * Two calendars with one description can differ, as in `utcOffset`. If one has replaced the other, `since`
-   * has changed, and this runner's calendar matches only one of the two rows.
+   * Two calendars can have the same description but different slots, for example if their `utcOffset`
+   * differs. A replacement then shows in two ways: the schedule's start time, `since`, has changed, and this
+   * runner's calendar matches only one of the two rows.
    */
   #hasNewSchedule(previous: Job, job: Job): boolean {
     if (previous.schedule.description !== job.schedule.description) return true

@@ -62,7 +62,9 @@ const maxLatenessMs = { recent: 60_000, latest: 0, all: Infinity }
 
 interface Plan {
   readonly step: Step
-  /** Whether to send the step with a claim. If the step has no `slot`, that is a retry or a triggered run. */
+  /**
+   * Whether to send the step with a claim. Without `step.slot`, the attempt is a retry or a triggered run.
+   */
   readonly startsAttempt: boolean
 }
 
@@ -115,7 +117,8 @@ export class Planner {
     /** The step that neither skips nor starts a scheduled slot. The other steps are variations of it. */
     const stay = { revision: job.revision, skipped: null, slot: null, schedule }
 
-    // A step back to the present, and the first step after `resume`, come before any attempt.
+    // Two steps precede any attempt: the return to the present if the clocks have gone back, and the first
+    // step after `resume`.
     if (isAhead(job, timestamp))
       return { step: { ...stay, schedule: this.scheduleAfter(timestamp) }, startsAttempt: false }
     if (job.resumedAt !== null)
@@ -147,7 +150,8 @@ export class Planner {
     const oldestSlot = skippablePending ?? nextSlot
     const isTooLate = timestamp - oldestSlot > maxLatenessMs[this.#options.missed ?? 'recent']
 
-    // The pending slot comes first, unless it has never run and a later slot is due in its place.
+    // The pending slot comes first, unless it has never run and a later slot is due in its place. A triggered
+    // run cannot start while a slot is pending, so a trigger makes that slot run, even in a pause.
     const skipsPending = skippablePending !== null && isTooLate && nextSlot <= timestamp && !hasTrigger
     if (pending !== null && !skipsPending) {
       const isHeldByPause = job.isPaused && !pending.isTriggered && !hasTrigger
@@ -172,8 +176,8 @@ export class Planner {
   #dueBy({ isPaused, pausedAt, triggeredAt }: Job, timestamp: number): number {
     if (triggeredAt === null) return isPaused ? -Infinity : timestamp
 
-    // In a paused job, the triggered run passes the slots that `resume` would skip. With `all`, it passes
-    // every slot, because a pause must be able to stop a catch-up of any length.
+    // In a paused job, the triggered run overtakes the slots that `resume` would skip. With `all`, it
+    // overtakes every slot, because a pause must be able to stop a catch-up of any length.
     if (isPaused && (this.#options.missed === 'all' || this.#mayHaveSlot(pausedAt ?? null, triggeredAt)))
       return -Infinity
 
@@ -207,8 +211,8 @@ export class Planner {
 }
 
 /**
- * Returns the pending slot if it can be skipped in one range with the slots that follow it. It must never
- * have run, because its only grant was returned, and the job must not have moved on since.
+ * Returns the pending slot if it can be skipped in one range with the slots that follow it. That requires
+ * that the slot has never run (see `returnedSlot`), and that no later slot has been skipped already.
  */
 function skippablePendingSlot(job: Job): number | null {
   const slot = returnedSlot(job)

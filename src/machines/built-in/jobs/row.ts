@@ -7,6 +7,7 @@
  *   attempt until it has completed or has failed for good.
  * - A **runner** (runner.ts) drives a job in one process. To start an attempt, it sends a **claim**. One
  *   runner receives the **grant**, and keeps it by renewing a **lease**.
+ * - A **step** moves a job along its schedule, and may skip slots and start one. Runners compute the steps.
  * - A runner **returns** a grant if it does not start the attempt after all, as when its process is stopping.
  * - A runner whose schedule differs from the stored one **contests** the stored schedule, and replaces it
  *   unless another runner shows that it still has that schedule.
@@ -109,15 +110,15 @@ export interface Job {
    */
   since: number | null
   /**
-   * The last slot that was started, or the end of the last skipped slots. It is missing until the job first
-   * moves, so read it with {@link lastSlotOf}.
+   * The last slot that was started, or the end of the last skipped slots. A new row lacks it, so read it with
+   * {@link lastSlotOf}.
    */
   lastSlot?: number
   /** When the present contest began, if there is one. */
   contested: { readonly elapsed: number; readonly term: number } | null
 
   isPaused: boolean
-  /** The start of the latest pause. A job that release 1.0.0-rc.1 has paused lacks it. */
+  /** The start of the latest pause. It is missing if release 1.0.0-rc.1 paused the job. */
   pausedAt?: number
   /** The time of the latest `resume`, until a runner takes a step. */
   resumedAt: number | null
@@ -138,10 +139,11 @@ export interface Job {
   history: SlotRecord[]
 }
 
-/** The most records in `history`, and the most `pauses`. */
+/** The maximum length of a job's `history`, and of its `pauses`. */
 export const maxHistory = 20
 /**
- * A job waits out a backward step of the clocks, unless its last slot is now further in the future than this.
+ * After the clocks have gone back, a job's last slot may lie in the future. Up to this distance, the job
+ * waits for its next slot as usual.
  */
 const maxAheadMs = 60_000
 

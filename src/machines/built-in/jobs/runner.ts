@@ -98,7 +98,9 @@ export class JobRunner {
   /** Ends the sleep between two polls, even if that sleep has not begun yet. */
   #wake = new AbortController()
   #phase: Phase = 'registering'
-  /** After a claim delay or an attempt, as in 2 and 4 above, the next poll claims `at-once`. */
+  /**
+   * Whether the next poll may claim without a claim delay. It may after such a delay, or after an attempt.
+   */
   #nextClaim: 'delayed' | 'at-once' = 'delayed'
   /** The monotonic time before which the runner does not repeat `contest`. */
   #nextContestAt = -Infinity
@@ -133,7 +135,7 @@ export class JobRunner {
     return this.#cancelled.signal.aborted
   }
 
-  /** Registers the schedule, and then polls until the runner is cancelled. A failed step is repeated. */
+  /** Registers the schedule, and then polls until the runner is cancelled. Errors do not end the loop. */
   async #loop(): Promise<void> {
     const context = this.#context
     const calledAt = context.clock.now()
@@ -268,7 +270,7 @@ export class JobRunner {
       sentAt = clock.now()
       return machine.advance(name, step, now, claim)
     })
-    // Another runner was faster, or the step is outdated. The pause lets the local copy of the row catch up.
+    // Another runner was faster, or the step is outdated. The sleep lets the local copy of the row catch up.
     if (grant === null) return sleep(context.clock, retryMs, stopped)
 
     // The outcome is sent only after the grant has arrived, so the outcome cannot overtake the claim. A copy
@@ -284,7 +286,8 @@ export class JobRunner {
 
   /**
    * Returns whether a grant that has just arrived must be returned without a run.
-   * @param firstSentAt - when the claim was first sent. `sentAt` is the time of its latest retry
+   * @param firstSentAt - when the claim was first sent
+   * @param sentAt - when it was last sent
    */
   #mustReturnGrant(firstSentAt: number, sentAt: number, ttlMs: number): boolean {
     const { clock } = this.#context
@@ -321,8 +324,8 @@ export class JobRunner {
 }
 
 /**
- * Returns whether a step without an attempt is worth a command. Any step ends a contest, because it shows
- * that a runner still has the schedule in effect.
+ * Returns whether a step without an attempt is worth a command. Any step completes a `resume`. Any step also
+ * ends a contest, because it shows that a runner still uses the stored schedule.
  */
 function changesRow({ schedule }: Step, job: Job, now: number): boolean {
   const awaitsAnyStep = job.contested !== null || job.resumedAt !== null
@@ -342,6 +345,8 @@ function msUntilDue({ schedule }: Step, { pending }: Job, { timestamp, elapsed }
  * for any number of runners, as in the Sift protocol (Jamieson et al., 2006).
  */
 function claimDelayMs({ schedule }: Step, random: number): number {
-  const windowMs = Math.min(maxClaimDelayMs, ((schedule.next ?? Infinity) - schedule.after) / 2)
+  const slotIntervalMs = (schedule.next ?? Infinity) - schedule.after
+  // A frequent job gets a shorter window, so that the delay does not make it fall behind.
+  const windowMs = Math.min(maxClaimDelayMs, slotIntervalMs / 2)
   return (windowMs * Math.log(1 + random * (maxRunners - 1))) / Math.log(maxRunners)
 }

@@ -122,8 +122,9 @@ export interface SchedulerClient {
  */
 export function scheduler(): Machine<SchedulerClient> {
   const needs: BuiltInNeeds = {
+    // A command with a `JobRun` as its `fence` is checked against this token.
     tokenOf: ({ jobs }: JobTable, name: string) => jobs.get(name)?.lease?.token,
-    // A job may be what deletes old data.
+    // Jobs must run even if the data exceeds its quota, because a job may be what deletes old data.
     exemptFromQuota: Object.keys(jobCommands),
     jobMetricsQuery: 'metrics',
   }
@@ -191,6 +192,7 @@ export function scheduler(): Machine<SchedulerClient> {
         })
       }
 
+      // `refuseOptions` and `guardWrite` refuse options that follow the given number of parameters.
       const fix = 'Pass only the name. The options of a job belong in schedule()'
       return {
         schedule(...args) {

@@ -54,11 +54,12 @@ type Context = CommandContext<JobTable>
 export const contestMs = 5000
 export const maxErrorLength = 500
 const maxRetryDelayMs = 60_000
-/** The most by which a runner's estimate may differ from the timestamp of its command. */
+/** The most by which a runner's estimate of the time may differ from the timestamp of its command. */
 export const maxSkewMs = 5000
 /**
- * A claim may be as old as its lease, so that a slow cluster still grants runs, but no older than this.
- * Otherwise a claim with a long lease would wait out an outage, and then start a slot that `missed` skips.
+ * Limits the age at which a claim is still granted. Below this limit, the age may reach the claim's `ttlMs`,
+ * so that a slow cluster still grants runs. Without the limit, a claim with a long `ttlMs` could be granted
+ * after an outage, and start a slot that the option `missed` should skip.
  */
 export const maxClaimAgeMs = 10_000
 
@@ -222,7 +223,8 @@ function continueAfter({ revision }: Context, job: Job, schedule: Schedule, last
 
 /** Moves the job along its schedule. Any step also ends a contest, and completes a `resume`. */
 function applyStep(context: Context, job: Job, { skipped, schedule }: Step): void {
-  // After a step back (see `isAhead`), `since` may lie in the future, and must not be used for backdating.
+  // If the job goes back in its schedule (`isAhead`), `since` may lie in the future. Clearing it disables
+  // `backdateSchedule`.
   if (schedule.after < lastSlotOf(job)) job.since = null
   continueAfter(context, job, schedule, schedule.after)
   job.contested = null
@@ -298,6 +300,7 @@ function startLease(context: Context, name: string, { slot, attempt, token, ttlM
  * next slot waits for it.
  */
 function complete(context: Context, job: Job, { slot, token }: Grant): void {
+  // A token below `pending.token` belongs to an earlier run of the same slot.
   const isPending = job.pending?.slot === slot && job.pending.token <= token
   const failureIndex = job.history.findLastIndex(({ outcome, to }) => outcome === 'failed' && to === slot)
   if (!isPending && failureIndex < 0) return
@@ -315,7 +318,7 @@ function complete(context: Context, job: Job, { slot, token }: Grant): void {
   job.revision = context.revision
 }
 
-/** Ends the lease, and decides whether and when the pending slot gets another attempt. */
+/** Ends the lease, which must exist, and decides whether and when the pending slot gets another attempt. */
 function endAttempt(context: Context, name: string, outcome: Outcome, error: string): void {
   const job = markChanged(context, name)
   const { attempt, maxAttempts } = job.lease as Claim & Grant

@@ -28,13 +28,14 @@ export function checkCallback(operation: string, callback: unknown): void {
 }
 
 /**
- * Checks the result of a job, which nothing uses. The result of a lock's callback may be an Observable,
- * because the caller receives it.
+ * Refuses a job's result that does its work only when it is consumed, because the scheduler discards the
+ * result. In contrast, a lock's callback may return an Observable, because the caller receives it.
  * @throws UsageError if the result is a generator or an Observable
  */
 export function checkJobResult(result: unknown): void {
   refuseGenerator(result)
-  // RxJS uses the string unless a polyfill had defined the symbol when RxJS was loaded.
+  // RxJS marks an Observable with the key `Symbol.observable`, or with `'@@observable'` if no polyfill had
+  // defined that symbol when RxJS was loaded.
   const { observable = '@@observable' } = Symbol as { readonly observable?: symbol }
   if (!isObject(result) || !(observable in result || '@@observable' in result)) return
   const fix = 'Wait for its end, as in `await observable.forEach(() => {})`'
@@ -46,7 +47,7 @@ export function checkJobResult(result: unknown): void {
  *
  * A callback that has read the property `signal`, and returns after the abort, may have given up, so its
  * return is no success. Any other callback cannot have noticed the abort.
- * @param fields - must be a fence (api/fence.ts). The callback's argument becomes the same fence
+ * @param fields - must be a fence (api/fence.ts). The callback can pass its argument as that `fence`
  * @param isAborted - tells whether the signal counts as aborted once the callback has returned
  * @throws the reason of `signal` if the callback may have given up
  */
@@ -56,6 +57,7 @@ export async function runCallback<Fields extends { readonly token: number }>(
   signal: AbortSignal,
   isAborted: () => boolean = () => signal.aborted,
 ): Promise<unknown> {
+  // Without the cast, TypeScript would overlook the getter's assignment, and narrow the type to `false`.
   let hasReadSignal = false as boolean
   const argument = {
     ...fields,

@@ -21,7 +21,7 @@ interface LeaseOptions {
   readonly sentAt: number
   /**
    * Whether the lease can pass to another holder, so that this holder must give it up in time. If not, the
-   * renewals continue through any outage or split.
+   * renewals continue through any outage, and while the cluster's health is `split`.
    * @defaultValue true
    */
   readonly isExclusive?: boolean
@@ -52,6 +52,7 @@ export class Renewal {
     const unsubscribe = context.onStop((error) =>
       this.#lose('the node has stopped or has left the cluster', error),
     )
+    // In a split, a second cluster exists, which may grant the same lease.
     const unsubscribeSplit = context.onSplit(() => {
       if (lease.isExclusive !== false) this.#lose('the cluster is split')
     })
@@ -126,8 +127,8 @@ export class Renewal {
  * signal first.
  *
  * A timer alone is not enough. After a pause of the process, overdue timers fire in the order of their
- * deadlines. A holder that slept for a second would therefore continue, and find its signal intact, before
- * the timer of its expired lease has fired.
+ * deadlines. A holder whose own timer was due first would therefore continue, and find its signal not
+ * aborted, although its lease has expired.
  */
 export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
   const read = (name: string): unknown => Reflect.get(AbortSignal.prototype, name, signal)

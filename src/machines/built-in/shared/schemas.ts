@@ -25,7 +25,8 @@ type Rules = Readonly<Record<string, Rule>>
 
 /** @throws OptionsError if an option is unknown, or is set and breaks its rule */
 export function checkOptions(options: unknown, rules: Rules): void {
-  // A misplaced or misspelled argument may be the user's data.
+  // The errors omit the value (`redacted`) of a misplaced argument or an unknown option, because it may be
+  // the user's data.
   if (typeof options !== 'object' || options === null)
     throw new OptionsError('options', 'an object', redacted)
   for (const [name, value] of Object.entries(options)) {

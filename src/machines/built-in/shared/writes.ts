@@ -1,6 +1,7 @@
 /**
- * Keeps the writes of the built-in machines from ignoring options, such as the condition of a deletion. The
- * caller's process checks them, because most methods do not pass extra arguments on to the cluster.
+ * Makes the writes of the built-in machines refuse options that they do not take. Otherwise a call such as
+ * `delete(key, { expectedRevision })` would ignore the condition and delete the key. The check runs in the
+ * caller's process, because most methods do not pass extra arguments on to the cluster.
  */
 
 import { argumentError } from '../../../base/errors.ts'
@@ -9,7 +10,7 @@ import { isPlainObject } from '../../../common/encoding/plain-data.ts'
 import { errorOfCall } from '../../api/errors.ts'
 import { machineNameOf } from '../../api/fence.ts'
 
-/** A method's number of parameters, and the advice to a caller who passes options after them. */
+/** A method's name, its number of parameters, and the advice to a caller who passes options after them. */
 type Signature = readonly [method: string, parameters: number, fix: string]
 
 export const secondArgumentFix = 'Pass all options in the second argument'
@@ -29,7 +30,7 @@ export function refuseOptions([method, parameters, fix]: Signature, args: readon
     throw argumentError(`Cannot call ${method}() with options as argument ${index + 1}`, fix, undefined)
 }
 
-/** Adds {@link refuseOptions} to a method. What is thrown before the call is sent becomes its rejection. */
+/** Adds {@link refuseOptions} to a method. A synchronous exception becomes a rejection. */
 export function guardWrite<Args extends unknown[], Result>(
   machine: object,
   signature: Signature,
