@@ -1,6 +1,7 @@
 /**
- * Attaches a {@link Mark} to an object of the application, which cannot see it. A WeakMap would do the same,
- * but an entry for each object of a row would cost more than all the rest of the command.
+ * Attaches a {@link Mark} to an object of the application, in a private field that the application cannot
+ * see. A WeakMap would do the same, but an entry for each object of a row would cost more than all the rest
+ * of the command that stores the row.
  */
 
 import { FieldsOn } from './private-fields.ts'
@@ -11,10 +12,11 @@ export interface Mark {
   command: number | undefined
   /** The contents that a date or a byte array had in that command. */
   constant: readonly unknown[] | undefined
-  /** The id of the latest finished row that has the object. */
+  /** The id of the latest row in which `Aliases.finish` has found the object. */
   row: number | undefined
 }
 
+/** `new Marked(object)` creates no object. It adds `#mark` to `object`, and returns `object`. */
 class Marked extends FieldsOn {
   readonly #mark = newMark()
 
@@ -25,6 +27,7 @@ class Marked extends FieldsOn {
   }
 }
 
+/** The marks of the objects that cannot be extended. */
 const sealedMarks = /* @__PURE__ */ new WeakMap<object, Mark>()
 
 /** Returns the mark of an object, which is empty at the first call. */

@@ -1,20 +1,20 @@
 /**
  * The table `meta` of a store, which has the library's records about the data. Each record is a row of JSON.
- * The file that is named below defines its value.
+ * The comment of each record names the file that defines the record's value.
  */
 
 import type { Store, Write } from './store.ts'
 
 type RecordName =
-  /** The reached version. It exists once the machine has data (releases/migrations.ts). */
+  /** The version up to which the data needs no migration, if there is data (releases/migrations.ts). */
   | 'version'
   /** The name of the migration that has run for this version (releases/migrations.ts). */
   | `migration/${number}`
-  /** In a staged copy, the attempt that converts it, and its cursor (releases/migrations.ts). */
+  /** In the copy that a migration converts: the attempt, and how far it has come (releases/migrations.ts). */
   | 'progress'
   /** The latest attempt of the next migration, and why it has failed (releases/migrations.ts). */
   | 'failure'
-  /** The outline that this field had at its initialization (releases/declarations.ts). */
+  /** The structure that this field had at its initialization (releases/declarations.ts). */
   | `field/${string}`
   /** The version of the migration that has deleted this field (releases/declarations.ts). */
   | `deleted/${string}`
@@ -45,6 +45,7 @@ export function isMetaWrite([table]: Write): boolean {
 
 /** Returns the versions that have a record `migration/VERSION`. */
 export function migratedVersions(store: Store): number[] {
+  // The argument of `entries` is only the first key, so the result also has the later records.
   const names = Array.from(store.rows('meta').entries('migration/'), ([name]) => name)
   return names
     .filter((name) => name.startsWith('migration/'))

@@ -7,8 +7,9 @@ import { decodeText } from '../../codec/bytes.ts'
 import { type Encoded, prefixed } from '../../common/encoding/encoded.ts'
 
 /**
- * The revision of a row from version 1.0.0-rc.1, which stored only the value. A replica must not take the
- * revision from its log instead, because a replica that starts from a snapshot could not do the same.
+ * The revision of any row that release 1.0.0-rc.1 has written, because that release stored only the value. A
+ * replica that replays its log knows the true revision, but must not use it: a replica that starts from a
+ * snapshot does not know it, and the two would disagree.
  */
 const unknownRevision = 1
 const space = 0x20

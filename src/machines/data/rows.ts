@@ -34,6 +34,7 @@ export interface RowPage {
  * response.
  */
 export const maxPageRows = 10_000
+/** In characters of keys and values. The row that reaches this length is the last one of its page. */
 const maxPageLength = 2 ** 20
 
 export function listTables(store: Store): TableInfo[] {
@@ -46,7 +47,10 @@ function tableNames(store: Store): string[] {
   return [...new Set([...store.tables, ...declared.map((field) => `state.${field}`)])].sort()
 }
 
-/** @throws UsageError or OptionsError if there is no such table, or the range is invalid */
+/**
+ * Returns one page of a table. `limit` is required: its default of 0 is invalid.
+ * @throws UsageError or OptionsError if there is no such table, or the range is invalid
+ */
 export function readRows(store: Store, table: string, { limit = 0, ...bounds }: TableRange): RowPage {
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageRows)
     throw new OptionsError('limit', `an integer from 1 to ${maxPageRows}`, limit)

@@ -6,7 +6,8 @@
 import type { Encoded } from '../../common/encoding/encoded.ts'
 
 /**
- * Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes.
+ * The headers and the padding of a row's two strings, and the row's share of the B+ tree. The measured value
+ * is 75 to 90 bytes.
  */
 const rowOverhead = 96
 
@@ -24,8 +25,9 @@ export function rowBytes(key: string, text: Encoded | null): number {
 }
 
 /**
- * Returns an equal string that keeps no other string in memory. A result of `slice` or `match` refers to its
- * whole source.
+ * Returns an equal string that keeps no other string in memory. In V8, a result of `slice` or `match` refers
+ * to its whole source. To slice a concatenation, V8 first copies the characters into a new string, so the
+ * result refers only to that copy.
  */
 export function copyText(text: string): string {
   return ` ${text}`.slice(1)

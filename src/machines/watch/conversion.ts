@@ -14,8 +14,8 @@ export type EventVersions = Pick<ResolvedMachine, 'migrations' | 'minVersion' | 
 type Versioned = Pick<Watched<unknown>, 'version'>
 
 /**
- * Returns the item at the latest version that an unbroken series of conversions reaches.
- * @throws RefusedError if that version is below `minVersion`
+ * Converts an event by each later migration in turn, and stops before the first migration without `events`.
+ * @throws RefusedError if the conversion stops at a version below `minVersion`
  * @throws HandlerError if a conversion fails
  */
 export function convertEvent(machine: EventVersions, item: Watched<unknown>): Watched<unknown> {
@@ -40,6 +40,7 @@ export function convertEvent(machine: EventVersions, item: Watched<unknown>): Wa
 
 function callConversion(convert: (event: never) => unknown, event: unknown, version: number): unknown {
   try {
+    // Only the application knows the type of the old event, so the parameter has the type `never` here.
     const result = refusePromise(convert(event as never))
     if (result === undefined && event !== undefined) throw new TypeError('it must return the event')
     return result
@@ -50,7 +51,8 @@ function callConversion(convert: (event: never) => unknown, event: unknown, vers
 }
 
 /**
- * A watcher cannot convert an event back to its own version, and would misread a new shape or unit.
+ * Checks an event that is newer than the watcher's definition. Migrations convert only forward, so the
+ * watcher would misread an event whose shape or unit has changed.
  * @param machine - the member's definition, which has the migrations that the watcher lacks
  * @throws RefusedError if a migration after the watcher's version may have changed the event
  */
