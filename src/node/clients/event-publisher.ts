@@ -1,6 +1,7 @@
 /**
- * Pushes events to the watchers of one client. They share one window, so that events cannot fill the
- * connection and delay the responses to calls. Events that do not fit stay in the history of their machine.
+ * Pushes events to the watchers of one client. The watchers share one **window**, which limits the
+ * unacknowledged events (event-window.ts), so that events cannot fill the connection and delay the responses
+ * to calls. Events that do not fit stay in the history of their machine.
  */
 
 import {
@@ -23,6 +24,7 @@ import { checkWatchOptions } from '../../machines/watch/watchers.ts'
 import { EventWindow, maxEventWeight } from './event-window.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20
+/** The approximate memory of a watcher in bytes, without its key or prefix. */
 const watcherOverhead = 512
 /** The approximate length of a delivery or a position in a batch. */
 const itemLength = 24
@@ -40,9 +42,11 @@ export class EventPublisher {
   readonly #window: EventWindow
   /** By the id of the `watch` request. */
   readonly #watchers = new Map<number, Watcher>()
+  /** The machines that the client has watched. */
   readonly #feeds = new Set<Feed>()
   /** The watchers that may have unsent events, in the order of their turns. */
   readonly #behind = new Set<number>()
+  /** The id of the latest accepted `watch` request. */
   #lastId = 0
   #bytes = 0
   #isPublishing = false
@@ -86,7 +90,8 @@ export class EventPublisher {
     if (options.after === undefined) cursor.resume(feed.history.last + 1)
     else cursor.resumeAfter(options.after)
     if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
-    // This may be a slow watcher that returns from a pause. At its next pause, it discards what is in flight.
+    // The client pauses a watcher whose queue is full, and later resumes it with `after`. If it pauses again,
+    // the events in flight are wasted, so the window returns to its initial size.
     if (options.after !== undefined) this.#window.reset()
     const checkVersion = (event: StoredEvent): void => assertKnownEvent(feed.machine, version, event)
     this.#watchers.set(id, { cursor, checkVersion })
@@ -135,7 +140,7 @@ export class EventPublisher {
     await Promise.resolve()
     while (this.#behind.size > 0 && !this.#window.isFull) {
       const room = this.#window.room(this.#channel.queuedBytes)
-      // A channel does not report that its queue has drained.
+      // Polls, because a channel does not report that its queue has drained.
       if (room <= 0) await sleep(this.#clock, 1)
       else if (this.#slice.isOver()) await this.#slice.next()
       else this.#sendBatch(room)
@@ -147,6 +152,7 @@ export class EventPublisher {
   #sendBatch(maxLength: number): void {
     const batch: EventBatch = { events: [], deliveries: [] }
     const attachments: Uint8Array[] = []
+    // An event that several watchers select is sent once. This is its index in `batch.events`.
     const indexes = new Map<StoredEvent, number>()
     const errors: Encoded[] = []
     let room = maxLength
@@ -164,12 +170,14 @@ export class EventPublisher {
           indexes.set(event, batch.events.length)
           const { data, row, version } = event
           const pushed = [history.positionOf(sequence), toReference(data, attachments), version] as const
+          // The event of a map carries its value separately, as `row`.
           batch.events.push(row === undefined ? pushed : [...pushed, toReference(row, attachments)])
           const length = data.length + (row?.length ?? 0)
           room -= itemLength + length
           excessLength += Math.max(0, length - maxEventWeight)
         }
         const index = indexes.get(event) as number
+        // `true` tells the client that the next event of this watcher is from the same command.
         batch.deliveries.push(cursor.isLast(event) ? [id, index] : [id, index, true])
         room -= itemLength
       }
@@ -185,7 +193,8 @@ export class EventPublisher {
   }
 
   /**
-   * Returns the watcher's next event, if any. Ends a watcher that fails, and adds its response to `errors`.
+   * Returns the sequence number of the watcher's next event, if any. Ends a watcher that fails, and adds its
+   * response to `errors`.
    */
   #take(id: number, { cursor, checkVersion }: Watcher, errors: Encoded[]): number | null {
     this.#behind.delete(id)

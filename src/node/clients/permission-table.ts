@@ -19,7 +19,10 @@ export type ClientPermissions = Readonly<Record<string, Readonly<Record<string, 
 export type Access = ClientPermissions[string][string]
 
 export class PermissionTable {
-  /** Maps, so that a name such as `constructor` is an ordinary name. Both levels are sorted. */
+  /**
+   * The access by client and machine, sorted by name. Unlike an object, a map has no inherited keys such as
+   * `constructor`.
+   */
   readonly #clients = new Map<string, ReadonlyMap<string, Access>>()
 
   /**
@@ -28,7 +31,8 @@ export class PermissionTable {
    */
   constructor(option: unknown, machines: readonly string[]) {
     for (const [client, entry] of entriesOf('permissions', option)) {
-      // The idempotency keys of the client `a:b` would also be those of the client `a`.
+      // A client owns the idempotency keys that start with `NAME:` (permissions.ts), so the client `a` would
+      // also own those of a client `a:b`.
       if (client.includes(':')) {
         const fix =
           'Use only the NAME of the URI quorate-client://CLUSTER/NAME, and choose one without a colon'
@@ -58,7 +62,10 @@ export class PermissionTable {
     return granted === 'write' || granted === access
   }
 
-  /** Requires `'*'`, because during a rollout other members have machines that this member does not know. */
+  /**
+   * Returns whether the client may write to every machine. Its entry must include `'*'`, because during a
+   * rollout other members have machines that this member does not know.
+   */
   allowsAllWrites(client: string): boolean {
     const grants = this.#clients.get(client)
     return grants?.has('*') === true && grants.values().every((access) => access === 'write')
@@ -72,7 +79,10 @@ export class PermissionTable {
   }
 }
 
-/** Requires a plain object, because `'*'` would apply to a machine that only a prototype names. */
+/**
+ * Returns the entries of a plain object, sorted by key. Other objects are refused, because an inherited entry
+ * would be ignored, and its machine would get the access of `'*'`.
+ */
 function entriesOf(option: string, value: unknown): [string, unknown][] {
   if (!isObject(value) || !isPlainObject(value)) {
     const fix = "Use a form like `permissions: { gateway: { flags: 'read' } }`"

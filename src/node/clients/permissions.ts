@@ -25,7 +25,10 @@ export type RequestCheck = (request: Request, argument: unknown) => void
 
 export type KeyState = EmbeddedNode['keys']
 
-/** A session needs no permission. Only its client knows its random id. */
+/**
+ * `null` means that no permission is needed. That is safe for a session, because only its client knows its
+ * random id.
+ */
 const neededAccess: Readonly<Record<Request['type'], Access | null>> = {
   open: null,
   openSession: null,
@@ -37,7 +40,6 @@ const neededAccess: Readonly<Record<Request['type'], Access | null>> = {
 }
 
 const logIntervalMs = 60_000
-const grantFix = 'If the client should have that access, grant it in the `permissions` of all members'
 
 export class Permissions {
   readonly #table: PermissionTable
@@ -45,9 +47,9 @@ export class Permissions {
   readonly #clock: Clock
   readonly #log: Log
   /**
-   * When each refusal was last logged. A client could make the log forget its repetitions, by causing more
-   * distinct messages than the log remembers. A refusal names only listed clients and defined machines, which
-   * bounds this map.
+   * When each refusal was last logged. The logger's own suppression of repeats is not enough, because a
+   * client could cause more distinct messages than the logger remembers. A refusal names only listed clients
+   * and defined machines, which bounds this map.
    */
   readonly #loggedAt = new Map<string, number>()
 
@@ -68,14 +70,20 @@ export class Permissions {
       const problem = `The \`permissions\` of node ${this.#member} do not list the client ${unlisted}`
       return handshakeError(problem, 'If that client should have access, list it on all members')
     }
-    const keyOwners = [...new Set(names)].filter((name) => !this.#table.allowsAllWrites(name))
+    // A client that may write to every machine may also use any idempotency key.
+    const restrictedNames = [...new Set(names)].filter((name) => !this.#table.allowsAllWrites(name))
 
     const assertAccess = (machine: unknown, access: Access, purpose = ''): void => {
-      // The client may run a later release, and must then wait for the rollout like any other client.
+      // An unknown machine gives a `RefusedError` instead of a denial, because a later release of the member
+      // may have it.
       machines.assertDefined(this.#member, machine, undefined)
       const client = names.find((name) => !this.#table.allows(name, machine as string, access))
       if (client !== undefined)
-        throw this.#refuse(client, `${access} access to the machine ${machine as string}${purpose}`, grantFix)
+        throw this.#refuse(
+          client,
+          `${access} access to the machine ${machine as string}${purpose}`,
+          'If the client should have that access, grant it in the `permissions` of all members',
+        )
     }
 
     return ({ type, condition, idempotencyKey }, argument) => {
@@ -90,21 +98,22 @@ export class Permissions {
       if (condition !== undefined) assertAccess(grantorOf(condition), 'read', ', which a fence needs')
       checkCallOptions({ idempotencyKey })
       if (idempotencyKey !== undefined)
-        this.#assertSafeKey(keyOwners, idempotencyKey, machine as string, keys)
+        this.#assertSafeKey(restrictedNames, idempotencyKey, machine as string, keys)
     }
   }
 
   /**
-   * All machines and callers share the idempotency keys. If a key has no digest, any command with a matching
-   * CRC-32 gets the stored result. With the key of another caller, a client could then read that caller's
-   * result, or make that caller's command pass for a retry.
+   * All machines and callers share the idempotency keys. A key is stored with a digest of its command, but
+   * before `digestFormatLevel` only with a CRC-32. Any command with a matching CRC-32 then gets the stored
+   * result. With the key of another caller, a client could then read that caller's result, or make that
+   * caller's command pass for a retry.
    *
-   * Such a key must therefore start with the client's name. That also lets the client retry its own commands
-   * from before the activation of digests. The member must not add the prefix itself: a retry through a
-   * member with other permissions would have another key, and would be applied again.
+   * A key without a digest must therefore start with the client's name. That also lets the client retry its
+   * own commands from before the activation of digests. The member must not add the prefix itself: a retry
+   * through a member with other permissions would have another key, and would be applied again.
    */
-  #assertSafeKey(owners: readonly string[], key: string, machine: string, keys: KeyState): void {
-    const client = owners.find((name) => !key.startsWith(`${name}:`))
+  #assertSafeKey(restrictedNames: readonly string[], key: string, machine: string, keys: KeyState): void {
+    const client = restrictedNames.find((name) => !key.startsWith(`${name}:`))
     if (client === undefined || !keys.lacksDigest(key)) return
     const need = `write access to every machine ("*"), which a command of ${machine} needs if its idempotency key does not start with "${client}:"`
     if (keys.formatLevel < digestFormatLevel) {
@@ -123,8 +132,9 @@ export class Permissions {
   }
 
   /**
-   * Logs a refusal, and returns its error. That is no `RefusedError`, which locks, jobs and `follow` would
-   * retry forever, and no `CommandRejectedError`, which would also settle the outcome of an earlier attempt.
+   * Logs a refusal, and returns its error. The error is not a `RefusedError`, which locks, jobs and `follow`
+   * would retry forever. Nor is it a `CommandRejectedError`, which would imply that no earlier attempt was
+   * applied.
    * @param fields - are added to the error. They lack `applied` if the command may have been applied earlier
    */
   #refuse(client: string, need: string, fix: string, fields: object = { applied: 'no' }): RaftError {

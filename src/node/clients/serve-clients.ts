@@ -9,6 +9,11 @@ import type { MemberHandle } from '../admin/member-handle.ts'
 import type { Permissions } from './permissions.ts'
 import { ClientConnection, type ServingMember } from './service.ts'
 
+/**
+ * Returns the handler that the transport calls for each new connection. `names` are those in the client's
+ * certificate. The handler refuses a client while the node is starting, if the node has no machines, or if
+ * `permissions` do not list the client.
+ */
 export function serveClients(
   handle: Readonly<MemberHandle>,
   transport: TcpTransport,
@@ -23,6 +28,8 @@ export function serveClients(
     // The holder of a member's certificate could get around any restriction by joining the cluster.
     const checkRequest = isMember ? undefined : permissions?.admit(names, machines, node.keys)
     if (checkRequest instanceof TransportError) return checkRequest
+    // The addresses from which other members have connected. A client tries them if a member's recorded
+    // address fails, and then accepts only the `expected` process.
     const sources: ServingMember['sources'] = () =>
       transport.observedSources().flatMap(({ id, instanceId, ...source }) => {
         const recorded = node.addressOf(id)
@@ -36,7 +43,7 @@ export function serveClients(
         name: caller,
         checkRequest,
         authorize() {
-          const revoked = names.find((one) => node.revocations.has(one))
+          const revoked = names.find((name) => node.revocations.has(name))
           if (revoked !== undefined) throw revokedError(revoked)
         },
       })

@@ -1,9 +1,10 @@
 /**
  * Tracks the aborted lock requests of one process that may still be in the queue of their lock.
  *
- * An aborted request rejects at once, but request.ts releases it only after its claim has settled. That
- * merely delays a later request that waits for its turn. A later request with `ifAvailable`, however, would
- * find the lock taken although nobody uses it, and therefore first waits for the aborted requests.
+ * An aborted request rejects at once, but request.ts releases it only after its claim, the command that adds
+ * it to the queue, has settled. Until then, the aborted request merely delays a later request that waits for
+ * its turn. A request with `ifAvailable`, however, would find the lock taken although nobody uses it, and
+ * therefore first waits for the aborted requests.
  */
 
 export class AbortedRequests {
@@ -23,7 +24,7 @@ export class AbortedRequests {
   }
 
   /**
-   * Returns a promise for the requests that have been aborted so far, or `undefined` if there are none. Each
+   * Returns a promise for the release of the requests aborted so far, or `undefined` if there are none. Each
    * command has a timeout, so the promise also resolves without a quorum.
    */
   settled(name: string): Promise<void> | undefined {

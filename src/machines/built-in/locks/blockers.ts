@@ -1,10 +1,11 @@
 /**
- * Decides whether request-order.ts may send its next request. A **blocker** is a promise that must settle
- * first, usually the answer to an earlier request. If all blockers are answers to requests of one kind, they
- * do not hold back further requests of that kind, because the order among those does not matter.
+ * Decides whether request-order.ts may send its next request for a lock. A **blocker** is a promise that must
+ * settle first, usually the answer to an earlier request. Requests of one **kind**, such as shared requests,
+ * may reach the log in any order. If all blockers are answers to requests of one kind, they therefore do not
+ * hold back further requests of that kind.
  */
 
-/** Identifies the requests that may reach the log in any order. Is only compared with `===`. */
+/** An opaque value, which is only compared with `===`. */
 export type Kind = string | object
 
 export class Blockers {
@@ -12,6 +13,7 @@ export class Blockers {
   /** The kind that all blockers have in common, if there is one. */
   #commonKind: Kind | undefined
 
+  /** Returns whether a request of this kind must wait. */
   holdBack(kind: Kind): boolean {
     return this.#count > 0 && kind !== this.#commonKind
   }

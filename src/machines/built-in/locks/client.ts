@@ -58,11 +58,11 @@ export interface LockOptions {
   readonly signal?: AbortSignal | undefined
   /**
    * Yields `null` instead of waiting if the lock cannot be granted at once. Without a quorum, the request
-   * fails like any command. If this process has just aborted a request for the same lock, this request first
-   * waits for one attempt to remove the aborted request from the queue. Without a quorum, it can then take
-   * three times `timeoutMs` to fail, unless `signal` limits that. It yields `null` if another request takes
-   * the lock during that wait, and may do so while an aborted request is still queued, as just after an
-   * outage or after consecutive aborts.
+   * fails like any command. If this process has just aborted a request for the same lock, the new request
+   * first waits for one attempt to remove the aborted request from the queue. Without a quorum, the new
+   * request can then take three times `timeoutMs` to fail, unless `signal` limits that. It yields `null` if
+   * another request takes the lock during that wait. It may also yield `null` while an aborted request is
+   * still queued, as just after an outage or after consecutive aborts.
    */
   readonly ifAvailable?: boolean | undefined
   /**
@@ -131,9 +131,9 @@ export interface LocksClient {
   /**
    * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the
    * callback's result. The lock can be lost while the callback runs, which aborts the callback's `signal`.
-   * @throws LockLostError if the lock was lost while the callback ran, or if the callback has taken its
-   * `signal` and returns after a stop has aborted it. An error of the callback takes precedence. Also if
-   * commands take too long for `ttlMs`
+   * @throws LockLostError if the lock was lost while the callback ran, or if the callback has read its
+   * `signal` and returns after a stop has aborted it. An error of the callback takes precedence. Also thrown
+   * if commands take too long for `ttlMs`
    * @throws UsageError if `callback` is a generator, or has a second parameter such as `done`
    * @throws RefusedError if the node stops before the lock is granted
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
@@ -142,8 +142,8 @@ export interface LocksClient {
    * One warning is logged if the request waits a minute without a change of the holder. The candidates of an
    * election do not warn.
    *
-   * A callback that has taken its `signal` may have given up at an abort. One that never reads the property
-   * `signal` succeeds, as long as its process holds the lock until it returns.
+   * A callback that has read the property `signal` may have given up when the signal was aborted. A callback
+   * that never reads it succeeds, as long as its process holds the lock until it returns.
    */
   request<T>(name: string, callback: (lock: Lock) => T | PromiseLike<T>): Promise<T>
   /** Requests a lock with options. */
@@ -320,7 +320,8 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
     }
   }
 
-  // One implementation serves the overloads, which only rule out `null`.
+  // One implementation serves the overloads, which only rule out `null`. `guardWrite` refuses options that
+  // follow a method's parameters, whose number it is given.
   return {
     request: guardWrite(machine, ['request', 3, secondArgumentFix], request),
     acquire: guardWrite(machine, ['acquire', 2, secondArgumentFix], acquire),
@@ -371,7 +372,8 @@ function toCandidate(value: unknown): NonNullable<Variant['candidate']> {
   const expected = `plain data of at most ${maxValueBytes} bytes as JSON`
   try {
     const candidate = { value: copyValue(value) }
-    // The row of a request has stricter rules than a command. For example, it cannot hold `NaN`.
+    // Throws if a table cannot store the value. Tables are stricter than commands, and refuse `NaN`, for
+    // example.
     encodeRow({ candidate })
     if (isSmallValue(candidate.value)) return candidate
   } catch (error) {

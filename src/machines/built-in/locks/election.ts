@@ -144,7 +144,8 @@ type RequestLock = (signal: AbortSignal, hold: (lock: Lock) => Promise<void>) =>
 const retryDelayMs = 1000
 
 /**
- * The part of one process in an election. Three signals end three nested lifetimes:
+ * The part of one process in an election. Three signals end three nested lifetimes. A **stop** is the
+ * shutdown of the member or client.
  *
  * ```text
  * Signal         Lifetime                           Aborted by
@@ -160,7 +161,7 @@ export class Candidacy {
   readonly #requestLock: RequestLock
   readonly #ended = new AbortController()
   #hasRun = false
-  /** The removal or the fatal error that has ended the candidacy, which `run` throws. */
+  /** The error that has ended the candidacy, such as the member's removal. `run` throws it. */
   #failure: Error | null = null
   /** The signal of the present or latest leadership of this process. */
   #leadership: AbortSignal | null = null

@@ -13,7 +13,7 @@ import type { LockMachine } from './table.ts'
 /** Takes the place of the events that a request may have missed while the watcher restarted. */
 export const eventsMissed = null
 
-/** The request's id if its turn has come, a `forcedEvent`, or {@link eventsMissed}. */
+/** The request's id if its turn has come, `ID lost TOKEN` after a forced release, or {@link eventsMissed}. */
 export type RequestEvent = string | typeof eventsMissed
 
 type Listener = (event: RequestEvent) => void
@@ -50,12 +50,13 @@ export class LockEvents {
   /**
    * Runs a watcher, and restarts it after a failure as long as there are requests.
    *
-   * A watcher fails if the members lack the machine, or if a snapshot skips its position. Without a new
-   * watcher, a request would learn of its turn, or of a forced release, only at its next renewal. With a long
-   * lease, that takes minutes.
+   * A watcher fails if the members lack the machine, or if the member installs a snapshot that lacks events
+   * which the watcher has not read. Without a new watcher, a request would learn of its turn, or of a forced
+   * release, only at its next renewal. With a long lease, that takes minutes.
    */
   async #watch(): Promise<void> {
-    // No earlier event can have the id of a new request, so the watcher needs no barrier.
+    // No earlier event can have the id of a new request, so the watcher need not wait until the member has
+    // caught up with the leader.
     const options = { prefix: this.#prefix, [withoutBarrier]: true }
     const stopped = new AbortController()
     const unsubscribe = this.#context.onStop(() => stopped.abort())
@@ -67,7 +68,8 @@ export class LockEvents {
         if (isRestart) for (const listener of this.#listeners.values()) listener(eventsMissed)
         for await (const { event } of events) this.#deliver(event as string)
       } catch {
-        // Events only shorten the wait. If the cause also prevents a grant, the claims report it.
+        // Events only shorten the wait. If the failure also prevents a grant, the request's own commands
+        // report it.
       }
       await sleep(this.#context.clock, restartDelayMs, stopped.signal)
     }

@@ -1,6 +1,6 @@
 /**
- * A lock in the hands of its holder. request.ts creates a `Lease` from a grant. The `Lease` keeps the
- * lock through a {@link Renewal}, tells the application when to stop using the lock, and releases it.
+ * A granted lock, in the process that holds it. request.ts creates a `Lease` from a grant. The `Lease` keeps
+ * the lock through a {@link Renewal}, tells the application when to stop using the lock, and releases it.
  * table.ts defines the terms.
  */
 
@@ -52,13 +52,14 @@ interface Grant extends Pick<Lock, 'name' | 'mode' | 'token'> {
   /** The id of the request. */
   readonly id: string
   readonly ttlMs: number
-  /** The monotonic time at which the claim that obtained the grant was sent. */
+  /** The monotonic time at which the command that obtained the grant was sent. The lease counts from then. */
   readonly sentAt: number
   /** Is called when the lock is released or lost. */
   readonly onEnd: () => void
 }
 
 export class Lease implements HeldLock {
+  /** The brand of {@link Fence}, which exists only for the compiler. */
   declare readonly '~fence': unknown
   readonly name: string
   readonly mode: LockMode
@@ -82,6 +83,7 @@ export class Lease implements HeldLock {
     this.#machine = machine
     this.#context = context
     this.#grant = grant
+    // Lets commands take this object as their `fence`.
     makeFence(this, machine, requestKey(name, id), token)
 
     this.#renewal = new Renewal(context, { name, ttlMs, sentAt }, (signal) =>

@@ -46,8 +46,10 @@ export function locks(): Machine<LocksClient> {
   )
   const claim = schema<Claim>('a mode, a member, a lease and whether to wait', isClaim)
   const needs: BuiltInNeeds = {
+    // A command with a lock as its `fence` runs only while this returns the token of that lock.
     tokenOf: ({ requests }: LockTable, key: string) => requests.get(key)?.token,
-    // The holder of a lock may be what deletes old data.
+    // Locks must work when the storage quota is reached, because the application may need a lock to delete
+    // data.
     exemptFromQuota: Object.keys(lockCommands),
   }
   return defineBuiltIn(needs, {
@@ -69,7 +71,7 @@ export function locks(): Machine<LocksClient> {
   })
 }
 
-/** Checks every field, because a client may send any value as a claim. */
+/** Checks every field, because a client may send any value as the argument of the command `claim`. */
 function isClaim(value: unknown): boolean {
   const { mode, member, ttlMs, wait, ...variant } = Object(value) as Partial<Claim>
   return (

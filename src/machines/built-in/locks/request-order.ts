@@ -1,12 +1,13 @@
 /**
  * Grants the calls of one process for one lock in the order in which they were made, as the Web Locks API
  * does. A **call** is a call of `request` or `acquire` in client.ts. For each call, this file sends a
- * **request** to the cluster's queue (see table.ts).
+ * **request** to the cluster's queue, with a command named **claim** (see table.ts).
  *
  * **Sending.** Concurrent commands may reach the log in any order. A request is therefore held back until the
  * earlier requests of another **kind** (see {@link kindOf}) have been answered. For the calls shared, shared,
- * exclusive, the first two requests are sent at once, and the third when both are in the queue. This costs
- * one command for each change of the kind, whereas the lock takes two commands to pass on.
+ * exclusive, the first two requests are sent at once, and the third when both are in the queue. Each change
+ * of the kind thus waits for one command. That is less than the two commands, a release and a claim, that
+ * pass the lock on.
  *
  * **Granting.** The order of the queue can still differ from that of the calls: among the requests of one
  * kind, and if a request loses its place, as when its lease expires during a partition. A request that is
@@ -68,8 +69,8 @@ export class RequestOrder {
    * given back, as under rule 2.
    *
    * For example, the request of A is granted with the token 5, but the response is delayed, and the lock is
-   * released by force. The request of B is granted with 7, and goes to A. Without this limit, B would then
-   * receive the lost lock with the token 5.
+   * released by force. The request of B is granted with 7, so A and B exchange their requests. Without
+   * `#minToken`, B would then receive the delayed response, and thus a lock that is already lost.
    */
   #minToken = 0
 
@@ -78,12 +79,13 @@ export class RequestOrder {
     this.#parts = parts
     this.#name = name
 
-    // At a stop, every request fails before its first claim, so no call needs to wait for another.
+    // Once the node is stopping, every new request fails before its first claim, so no call needs to wait for
+    // another.
     const stop = onStopping(parts.context, () => {
       this.#isStopping = true
       this.#sendUnblocked()
     })
-    // The requests make a graceful stop wait for them, so the order need not.
+    // A graceful stop already waits for each request (request.ts), and need not wait for this object too.
     stop.done()
     this.#onEmpty = () => {
       stop.unsubscribe()
@@ -132,7 +134,8 @@ export class RequestOrder {
    */
   #sendOutOfTurn(call: Call): void {
     const answer = this.#send(call)
-    // Only later calls are held back. A series of calls with `ifAvailable` would starve an earlier call.
+    // A blocker would also hold back the earlier calls that are still unsent, and a series of calls with
+    // `ifAvailable` could starve them.
     if (this.#unsent.size === 0) this.#holdBackUntil(answer, kindOf(call))
   }
 
@@ -175,7 +178,7 @@ export class RequestOrder {
     // Rule 1, which may change `request.call`.
     if (hasOvertaken()) this.#exchangeWithEarliestCall(request, lock.token)
 
-    // An overtaken call may have been answered in the same batch, and be about to end. One turn of the event
+    // An overtaken call may have been answered at the same moment, and be about to end. One turn of the event
     // loop lets it do so.
     if (hasOvertaken()) await nextTurn(this.#parts.context.clock)
     if (isWithdrawn(request)) return lock.release()
@@ -213,12 +216,13 @@ export class RequestOrder {
     this.#unsent = new Set(calls.filter(({ request }) => request === null))
 
     // The old requests must leave the queue first, because each call would otherwise count twice towards the
-    // queue's limit. The pause prevents a tight loop while an overtaken call has not noticed its lost place.
+    // queue's limit. The pause prevents a tight loop until an overtaken request notices that it has lost its
+    // place in the queue.
     const answers = overtaken.map(({ request }) => request?.answer)
     this.#holdBackUntil(Promise.allSettled([aborted.settled(this.#name), pause(context), ...answers]))
   }
 
-  /** Takes the place of rule 2 for a call with `ifAvailable`, which cannot queue again. */
+  /** Replaces rule 2 for a call with `ifAvailable`, which cannot queue again. */
   async #giveWay(call: Call, overtaken: readonly Call[], released: Promise<void>): Promise<void> {
     // If an earlier call is waiting for the lock, the lock is not available.
     if (overtaken.some(({ wait }) => wait)) {

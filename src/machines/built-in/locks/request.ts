@@ -1,7 +1,8 @@
 /**
  * One request for a lock, on the side of the process that waits. {@link acquire}, which request-order.ts
- * calls, repeats the request's claim until the lock is granted, and returns it as a {@link Lease}. If the
- * caller gives up first, the request is withdrawn from the queue. table.ts defines the terms.
+ * calls, repeats the request's **claim** until the lock is granted, and returns the lock as a {@link Lease}.
+ * A claim is the command that queues the request or renews its lease, and grants the lock if the request's
+ * turn has come. If the caller gives up first, the request is withdrawn from the queue.
  */
 
 import { OutcomeUnknownError } from '../../../common/api/errors.ts'
@@ -31,8 +32,8 @@ export interface Parts {
 }
 
 /**
- * If this many grants arrive too late, the lease is too short for the latency of the cluster, and no further
- * grant would help.
+ * A grant is late if it arrives after half of its lease. After this many late grants, the lease is too short
+ * for the latency of the cluster, and no further grant would help.
  */
 const maxLateGrants = 10
 
@@ -61,7 +62,7 @@ class LockRequest {
 
   /** Aborted when the caller gives up, or the node is about to stop. */
   readonly #givenUp = new AbortController()
-  /** Ends the pause that follows the latest claim, even if that pause has not begun yet. */
+  /** Aborted to end the sleep that follows the latest claim, even if that sleep has not begun yet. */
   #wake = new AbortController()
 
   #lateGrants = 0
@@ -184,8 +185,9 @@ class LockRequest {
   }
 
   readonly #onCallerAbort = (): void => {
-    // Later requests wait for this one, unless this one has itself waited for earlier aborts. That wait may
-    // be why it timed out, and the next request would then time out in turn, and so on without end.
+    // Later requests with `ifAvailable` wait for the release of this one, unless this one has itself waited
+    // for aborted requests. That wait may have made it time out, and each request would then make the next
+    // one time out.
     const { name, firstRelease } = this.#place
     if (this.#earlierAborts === undefined) this.#parts.aborted.add(name, firstRelease.promise)
     this.#giveUp(this.#options.signal?.reason)
@@ -245,8 +247,8 @@ class QueuePlace {
 
   /**
    * Releases the request, but only after the latest claim has settled. Concurrent commands may be applied in
-   * any order, because a leader evaluates a batch first if the batch includes a command of high priority. A
-   * claim that was applied after its release would block the lock for the length of a lease.
+   * any order, because the Raft leader evaluates a batch first if the batch includes a command of high
+   * priority. A claim that was applied after its release would block the lock for the length of a lease.
    */
   async leave(): Promise<void> {
     const { machine, context } = this.#parts

@@ -85,8 +85,8 @@ interface Request extends RequestBase {
   readonly arrival: number
   readonly ttlMs: number
   /**
-   * The Raft term of the last claim or renewal, or {@link restartedLease} if a later leader has restarted
-   * the lease since then.
+   * The Raft term of the last claim or renewal, or {@link restartedLease} if a later Raft leader has
+   * restarted the lease since then.
    */
   term: number | typeof restartedLease
   /** `null` until the request has been granted. */
@@ -132,7 +132,7 @@ export function leaderKey(name: string): string {
 
 /**
  * Returns the event of a forced release. The event starts with the request's id, so that one watcher receives
- * both events of a request.
+ * this event as well as the event of the request's turn.
  */
 export function forcedEvent(id: string, token: number | null): string {
   return `${id} lost ${token}`
@@ -148,6 +148,7 @@ export const maxRequestsPerLock = 10_000
  */
 const notifiedPerRelease = 100
 const notifiedPerClaim = 1
+/** The number of digits of the largest safe integer. */
 const arrivalDigits = 16
 
 export const lockCommands = {
@@ -214,7 +215,10 @@ export const lockCommands = {
   },
 }
 
-/** Adds a request to the end of the queue. Returns `null` instead if it would have to wait, and must not. */
+/**
+ * Adds a request to the end of the queue. Returns `null` instead if it would have to wait and `wait` is
+ * false.
+ */
 function enqueue(context: Context, name: string, id: string, claim: Claim): Request | null {
   const { state, term, revision: arrival, timestamp: since } = context
   const { mode, member, ttlMs, wait } = claim
@@ -291,9 +295,9 @@ export function expireLease(context: Context, key: string): void {
 /**
  * Returns whether an expired lease restarts instead of ending.
  *
- * A waiter's lease restarts if an earlier leader began the lease, because nobody could renew during the
- * election. The lease restarts only once between renewals. Otherwise, if leaders changed more often than once
- * per lease, the request of a dead member would stay in the queue forever.
+ * A waiter's lease restarts if an earlier Raft leader began the lease, because nobody could renew during the
+ * Raft election. The lease restarts only once between renewals. Otherwise, if the Raft leader changed more
+ * often than once per lease, the request of a dead member would stay in the queue forever.
  *
  * A holder's lease never restarts, because the holder has already given up the lock by its own clock.
  */
@@ -302,6 +306,7 @@ function shouldRestart({ token, term }: Request, currentTerm: number): boolean {
   return isWaiting && term !== restartedLease && term !== currentTerm
 }
 
+/** Starts the lease of a request, or renews it. */
 function startLease({ term, setTimer }: Context, name: string, id: string, request: Request): void {
   request.term = term
   setTimer(requestKey(name, id), { afterMs: request.ttlMs })
