@@ -17,12 +17,15 @@ interface Parts {
 
 /** The delay that each refused request adds. It is several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
+/** The longest delay, as a share of `maxBacklogMs`. */
+const maxDelayShare = 0.25
 
 export class DelayedRejections {
   readonly #options: Options
   readonly #parts: Parts
-  /** The rejection that is about to be delivered, and the number of requests that share it. */
+  /** The rejection that is about to be delivered. */
   #pending: Promise<never> | null = null
+  /** The number of requests that share `#pending`. */
   #count = 0
 
   constructor(options: Options, parts: Parts) {
@@ -39,9 +42,9 @@ export class DelayedRejections {
    * the number of refused requests, so that thousands of such callers still leave most of the time to other
    * work.
    *
-   * The delay is fixed after half a tick, when those callers have all retried. Later requests are new ones.
-   * If they counted, a high rate of arrivals would always cause the longest delay, and keep their callers in
-   * memory.
+   * The delay is computed once, after half a tick, when all looping callers have retried. Later requests come
+   * from new callers. If those extended the delay, a high rate of arrivals would always cause the longest
+   * delay, and keep their callers in memory.
    */
   reject(refusal: RefusedError): Promise<never> {
     const { clock, tickMs, limits } = this.#options
@@ -53,7 +56,7 @@ export class DelayedRejections {
     const isDue = (): boolean => {
       const waitedMs = clock.now() - startedAt
       if (waitedMs < tickMs / 2) return false
-      delayMs ??= Math.min(tickMs / 2 + this.#count * delayPerRefusalMs, limits.maxBacklogMs / 4)
+      delayMs ??= Math.min(tickMs / 2 + this.#count * delayPerRefusalMs, limits.maxBacklogMs * maxDelayShare)
       return waitedMs >= delayMs
     }
     return (this.#pending = this.#parts.tasks.waitUntil(isDue).then(() => {

@@ -1,6 +1,6 @@
 /**
- * Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why a `Map` is
- * unsuitable for such items.
+ * Looks up short-lived items by an id that the table has chosen. A `Map` with such a high turnover would
+ * burden the garbage collector (see `base/linked-list.ts`).
  */
 export class IdTable<Item extends { readonly id: number }> {
   /** An item is in the slot `id % #slots.length`. `nextId` skips the ids whose slot is taken. */
@@ -18,6 +18,7 @@ export class IdTable<Item extends { readonly id: number }> {
    */
   nextId(): number {
     const { length } = this.#slots
+    // Half of the slots stay free, which keeps the search below short.
     if (2 * this.#size >= length) this.#resize(2 * length)
     else if (this.#size === 0 && length > maxIdleSlots) this.#resize(minSlots)
     do this.#lastId++
@@ -25,6 +26,7 @@ export class IdTable<Item extends { readonly id: number }> {
     return this.#lastId
   }
 
+  /** Adds an item whose id comes from {@link IdTable.nextId}, so its slot is free. */
   add(item: Item): void {
     this.#slots[item.id % this.#slots.length] = item
     this.#size++
@@ -46,7 +48,10 @@ export class IdTable<Item extends { readonly id: number }> {
     return this.#slots.filter((item) => item !== undefined).sort((a, b) => a.id - b.id)
   }
 
-  /** Ids that differ modulo a length also differ modulo twice that length, so growing causes no collision. */
+  /**
+   * Causes no collision: only an empty table shrinks, and ids that differ modulo a length also differ modulo
+   * twice that length.
+   */
   #resize(length: number): void {
     const previous = this.#slots
     this.#slots = emptySlots(length)
@@ -55,8 +60,10 @@ export class IdTable<Item extends { readonly id: number }> {
 }
 
 const minSlots = 2
+/** An empty table with more slots than this shrinks, to release the memory of a burst. */
 const maxIdleSlots = 4096
 
+/** Unlike `new Array(length)`, this leaves no holes. */
 function emptySlots(length: number): undefined[] {
   const slots: undefined[] = []
   while (slots.length < length) slots.push(undefined)

@@ -1,10 +1,10 @@
 /**
- * Limits the rate of new idempotency keys, because no key is evicted before `minKeyRetentionMs`. The leader
- * calls `admit` for each command of a batch before it appends the batch, and `endBatch` afterward, in one
- * synchronous step.
+ * Refuses commands with new idempotency keys while there is no room for them. The cluster stores a limited
+ * number of keys, and evicts none before `minKeyRetentionMs`. The leader calls `admit` for each command of a
+ * batch before it appends the batch, and `endBatch` afterward, in one synchronous step.
  *
- * The leader decides, before the command enters the log. A follower may not know yet that a command is a
- * retry, and a refusal in the applier would let the refused commands fill the log.
+ * Only the leader can make this decision, before the command enters the log. A follower may not know yet that
+ * a command is a retry, and a refusal in the applier would let the refused commands fill the log.
  */
 
 import { overloadedError } from '../../common/api/errors.ts'
@@ -47,7 +47,10 @@ export class KeyAdmission {
     this.#inFlight.set(key, this.#batch)
   }
 
-  /** Ends the current batch. Its keys count until `lastIndex` is applied, even if they were not appended. */
+  /**
+   * Ends the current batch. Its keys take up room until `lastIndex` is applied, even if they were not
+   * appended.
+   */
   endBatch(lastIndex: LogIndex): void {
     if (this.#batch !== null) this.#batch.lastIndex = lastIndex
     this.#batch = null

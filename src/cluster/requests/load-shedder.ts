@@ -3,8 +3,9 @@
  * start. Proposals and queries each have a load shedder. The decision needs only the throughput, regardless
  * of whether the state machine, a disk or a link is the bottleneck.
  *
- * The throughput is the work that completes per millisecond. The caller chooses the unit of work: a small
- * command, or a query. It is measured in consecutive intervals, and only while requests have to wait:
+ * The throughput is the work that completes per millisecond. The unit of work is one query, or one small
+ * command (a large command counts as several). The throughput is measured in consecutive intervals, and only
+ * while requests have to wait:
  *
  * ```text
  * Stage      `#interval`  `#throughput`  Begins when                  Refuses for a deadline
@@ -14,9 +15,9 @@
  * estimated  set          the estimate   the throughput stops rising  yes
  * ```
  *
- * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of
- * the network can lower the estimate. Applying the estimate to the whole queue would then refuse most of a
- * burst that has plenty of time to finish.
+ * A request is never refused between its arrival and its start. The throughput is an estimate, and a single
+ * pause of the network can lower the estimate. Applying the estimate to the whole queue would then refuse
+ * most of a burst that has plenty of time to finish.
  */
 
 import { overloadedError, type RefusedError } from '../../common/api/errors.ts'
@@ -31,11 +32,11 @@ const growthFactor = 1.25
 const steadyIntervals = 2
 /** The estimate is the best throughput in this many intervals, so that a pause does not lower it. */
 const maxSamples = 4
-/** A new request must fit with this margin, because the estimate is optimistic. */
+/** On arrival, the expected wait is multiplied by this factor, because the estimate is optimistic. */
 const arrivalMargin = 1.25
 /**
- * The margin for starting a request. A request that starts and then times out wastes capacity, and has an
- * unknown outcome.
+ * The factor at the start is higher, because a request that starts and then
+ * times out wastes capacity, and has an unknown outcome.
  */
 const startMargin = 1.5
 /**
@@ -43,6 +44,9 @@ const startMargin = 1.5
  * responses never reach this ratio.
  */
 const excessFactor = 1.1
+const intervalsPerMaxBacklog = 4
+/** A wait or a refusal counts as recent for this many intervals. */
+const recentIntervals = 2
 
 export class LoadShedder {
   readonly #options: Config<'clock' | 'limits'>
@@ -83,7 +87,7 @@ export class LoadShedder {
     interval.work += work
     if (ms < this.#intervalMs) return
     // No request has had to wait for a while, so the throughput no longer shows the capacity.
-    if (interval.startedAt - this.#saturatedAt > 2 * this.#intervalMs) return this.reset()
+    if (interval.startedAt - this.#saturatedAt > recentIntervals * this.#intervalMs) return this.reset()
     this.#interval = { startedAt: now, work: 0, arrivals: 0 }
     this.#error = null
     const isExcess = interval.arrivals > excessFactor * interval.work
@@ -109,14 +113,16 @@ export class LoadShedder {
 
   /**
    * Counts a new request. Returns an error if it should not wait for the work `ahead` of it, or else `null`.
-   * @param queued - the part of `ahead` that counts toward `maxStandingQueue`
+   * @param queued - the part of `ahead` that counts toward `maxStandingQueue`, the limit of the queue in a
+   * lasting overload
    */
   checkArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
     if (this.#interval === null) return null
     this.#interval.arrivals++
     // Once all earlier work is done, the estimate is discarded, because the next work may be much cheaper. It
     // is kept after a recent refusal, because the refused callers are about to retry.
-    if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > 2 * this.#intervalMs) this.reset()
+    if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > recentIntervals * this.#intervalMs)
+      this.reset()
     return this.#checkStandingQueue(context, queued) ?? this.checkDeadline(context, arrivalMargin * ahead)
   }
 
@@ -167,6 +173,6 @@ export class LoadShedder {
   }
 
   get #intervalMs(): number {
-    return this.#options.limits.maxBacklogMs / 4
+    return this.#options.limits.maxBacklogMs / intervalsPerMaxBacklog
   }
 }

@@ -8,11 +8,12 @@ import { argumentError, UsageError } from '../../../base/errors.ts'
 import { isUint } from '../../../base/validate.ts'
 import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../../common/api/errors.ts'
 
+/** The problems that a schema has found in a command's argument. */
 type Issues = UsageError['issues']
 
 /**
- * The operations of a submission that were refused with the same error. The error's `code` identifies the
- * error class, because a later release may have more reasons.
+ * The operations of a batch that were refused with the same error. The receiver recognizes a `HandlerError`
+ * by `code`, because a later release may send a `reason` that the receiver does not know.
  */
 export interface CommandRefusal {
   readonly reason: string
@@ -33,7 +34,7 @@ export type EncodedRefusal = readonly [
   retryAfterMs?: number | undefined,
 ]
 
-/** Keeps the response small if every command of a batch is refused. */
+/** The maximum length of a message, which keeps the response small if every command of a batch is refused. */
 const maxRefusalLength = 300
 
 type CommandError = RefusedError | HandlerError | UsageError
@@ -61,7 +62,7 @@ export class Refusals {
     const [, , positions] = this.encoded.find(([, known]) => known === message) ?? []
     if (positions !== undefined) return void positions.push(position)
     this.characters += message.length
-    // The empty array stands for the `issues`, which precede `retryAfterMs`.
+    // The empty array is the tuple's `issues`.
     if (error instanceof RefusedError && error.retryAfterMs !== null)
       this.encoded.push([error.reason, message, [position], error.code, [], error.retryAfterMs])
     else this.encoded.push([error.reason, message, [position], error.code])
@@ -75,11 +76,13 @@ export function decodeRefusal(encoded: EncodedRefusal): CommandRefusal {
 
 export function errorOfRefusal(refusal: CommandRefusal, leader: string): Error {
   const { reason, message, code, issues, retryAfterMs } = refusal
+  // The message already includes the advice, and the rejected value is not sent.
   if (reason === 'invalid-argument') return Object.assign(argumentError(message, '', undefined), { issues })
   if (code === 'ERR_HANDLER_FAILED') return new HandlerError(reason as HandlerError['reason'], message)
   return new RefusedError(reason as RefusalReason, message, { leader, retryAfterMs })
 }
 
+/** Validates an {@link EncodedRefusal} from the network. */
 export function isRefusal(item: unknown): boolean {
   if (!Array.isArray(item)) return false
   const [reason, message, positions, , issues = [], retryAfterMs = 0] = item as unknown[]

@@ -9,20 +9,27 @@ import type { Fields } from '../identity/fields.ts'
 import { type Incarnation, isIncarnation } from '../identity/incarnation.ts'
 
 export interface MemberReport {
-  /** Never `split` or `diverged`, which would hide whether the member can vote. */
+  /**
+   * Never `split` or `diverged`. Those have separate fields, so that `health` still shows whether the member
+   * can vote.
+   */
   readonly health: Health
-  /** Present while the member itself finds another cluster with a leader. See `split.ts`. */
+  /**
+   * Present while the member finds a leader in the cluster that this one replaces. See
+   * `split.ts`.
+   */
   readonly hasFoundSplit?: true | undefined
-  /** Present while the member's checksum is outvoted. See `requests/checksums.ts`. */
+  /** Present while the member's checksum differs from the majority's. See `requests/checksums.ts`. */
   readonly hasDiverged?: true | undefined
   /** Present while the member's data directory is missing. See `directories.ts`. */
   readonly hasLostDirectory?: true | undefined
   /**
-   * The members to which this member's bulk connection keeps failing. See `operations/embedding.ts`.
-   * The field holds only ids and is absent if empty, because a report that needs a full packet would be lost
-   * to the same wrong MTU, and would block the heartbeats behind it.
+   * The members to which this member's connection for entries and commands keeps failing. One cause is a
+   * wrong MTU, which drops full packets. The field holds only ids and is absent if empty, because a report
+   * that filled a packet would be dropped too, and would block the heartbeats behind it.
    */
   readonly failingLinks?: readonly NodeId[] | undefined
+  /** Identifies the member's current run, from a start to the stop. */
   readonly incarnation: Incarnation
   /** The wall time at which the cluster was created, as far as the member knows. */
   readonly createdAt: number
@@ -37,6 +44,7 @@ export interface MemberReport {
   readonly role: 'voter' | 'learner'
   /** The member's `zone` option. */
   readonly zone: string | null
+  /** Whether the member is `stopping` and expects to return, or is `leaving` for good. */
   readonly departure: Departure | null
   /**
    * Whether the member has caught up, and is `starting` only until the leader has decided whether the
@@ -56,7 +64,8 @@ export interface MemberReport {
   /** The member's own wall clock. */
   readonly wallTime: number
   /**
-   * How far the member's wall clock is ahead of the agreed time, or `null` if the member sees no agreement.
+   * How far the member's wall clock is ahead of the time on which the members agree, or `null` if the member
+   * sees no agreement.
    */
   readonly clockOffsetMs: number | null
   /** The member's estimate of the cluster's elapsed time, as of `applied`. */
@@ -92,8 +101,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
 }
 
 /**
- * The latest report of another member and the report's age, or else `null` and the time for which a report
- * has been awaited.
+ * What the responder knows of a third member: its latest report and that report's age. If there is no report,
+ * `ageMs` is the time for which one has been awaited.
  */
 export type RelayedReport = readonly [id: NodeId, ageMs: number, report: MemberReport | null]
 
@@ -109,9 +118,9 @@ export function isMemberReport(value: unknown): boolean {
 }
 
 /**
- * Gives the values of a later release their cautious meaning, so that the member is neither promoted nor
- * evicted because of them. An unknown health is kept for the operator. Like any health except `ready`, the
- * unknown value means that the member cannot serve.
+ * Replaces values that only a later release knows. An unknown role becomes `learner` and an unknown departure
+ * becomes `stopping`, so that they cause neither a promotion nor an eviction. An unknown health is kept for
+ * the operator. Like any health except `ready`, it means that the member cannot serve.
  */
 export function withKnownValues(report: MemberReport): MemberReport {
   const departure =

@@ -1,20 +1,21 @@
 /**
  * The receiver's record of requests, which lets a sender recover from a lost message without a second
- * execution. `rpc-client.ts` is the sender's side.
+ * execution. `rpc-client.ts` is the sender's side. A sender that gets no response *polls*. The receiver then
+ * repeats its response, or *cancels* a request that has not arrived: it will refuse that request, so the
+ * sender can safely send another.
  *
- * The cache has one record for each process of a peer, and evicts old records. A request that must not be
- * executed twice is valid for one term. The leader of that term *pins* the sender's record: it does not evict
- * the record before a later term, and therefore knows whether it has executed the request. No other process
- * ever executes the request, because a node that restarts must win a new term before it leads again. The
- * cache therefore need not be durable.
+ * The cache has one record for each process of a peer, and evicts old records. `propose`, `changeMembership`
+ * and `transferLeadership` must not be executed twice. Each is valid for one term. The leader of that term
+ * *pins* the sender's record: it does not evict the record before a later term, and therefore knows whether
+ * it has executed the request. No other process ever executes the request, because a node that restarts must
+ * win a new term before it leads again. The cache therefore need not be durable.
  *
- * Those requests are `propose`, `changeMembership` and `transferLeadership`, and only that leader cancels
- * them. All others are idempotent, so any process may cancel them: a second execution after a restart is
- * harmless. A cancelled request is refused if it still arrives.
+ * Only the leader of its term cancels such a request. All other requests are idempotent, so any process may
+ * cancel them: a second execution after a restart is harmless.
  *
- * Beyond a limited number of responses, the answer is `unknown`. A proposal with that answer stays pending
- * until its entry or one of a later term is applied, or it times out. A session command is submitted again at
- * once.
+ * A full record forgets its oldest responses. A poll for a forgotten proposal gets the answer `unknown`. The
+ * proposal then stays pending until its entry or one of a later term is applied, or it times out. A command
+ * of a client session is deduplicated, so it is submitted again at once.
  */
 
 import { decodeText } from '../../../codec/bytes.ts'
@@ -54,7 +55,7 @@ interface Sender {
 export class ResponseCache {
   readonly #options: Config<'limits'>
   readonly #senders = new Map<string, Sender>()
-  /** How often a record was to be pinned for the latest term, including the times that the limit refused. */
+  /** The attempts to pin a record in the latest term, including those beyond the limit in `#pin`. */
   #pinned = { term: 0, count: 0 }
 
   constructor(options: Config<'limits'>) {
@@ -82,7 +83,7 @@ export class ResponseCache {
     const execution = execute()
     requests.set(sequence, execution)
     const response = await execution
-    // The response to a long request moves to the end, so that it is not the next to be evicted.
+    // The response moves to the end of the map, so that a slow request's response is not evicted first.
     if (requests.has(sequence)) {
       requests.delete(sequence)
       requests.set(sequence, response)
@@ -132,7 +133,7 @@ export class ResponseCache {
     if (sender.pinnedTerm === term) return
     if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
     this.#pinned.count++
-    // The limit ensures that `#addSender` finds records that it may evict.
+    // At most half of the records are pinned, so that `#addSender` finds records that it may evict.
     if (this.#pinned.count <= this.#options.limits.maxCachedSenders / 2) sender.pinnedTerm = term
   }
 

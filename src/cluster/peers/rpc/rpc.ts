@@ -31,7 +31,10 @@ export interface SnapshotRequest {
   /** The index of the snapshot. */
   readonly index: LogIndex
   readonly offset: number
-  /** In the last request, the remaining fields of the MsgSnap; otherwise `null`. */
+  /**
+   * In the last request, the remaining fields of the core's MsgSnap; otherwise `null`. `session` is the
+   * leader's replication session, and `term` is the term of the snapshot's last entry.
+   */
   readonly last: {
     readonly session: number | null
     readonly term: Term
@@ -64,8 +67,8 @@ export interface ProposeResponse {
 }
 
 /**
- * Responds once the recipient could take over from the sender. The fields give the sender's applied state and
- * elapsed time.
+ * Responds once the recipient could take over as leader from the sender. The fields are the sender's applied
+ * index, the index of its configuration, and the cluster's elapsed time.
  */
 export interface ReadyToLeadRequest {
   readonly type: 'readyToLead'
@@ -77,8 +80,8 @@ export interface ReadyToLeadRequest {
 const clearances = ['start', 'leave', 'eviction'] as const
 
 /**
- * What a member asks the leader for: permission to become ready or to leave, or its own eviction once it
- * may leave.
+ * What a member asks the leader for: permission to become ready (`start`) or to leave (`leave`), or its
+ * removal once leaving is permitted (`eviction`).
  */
 export type Clearance = (typeof clearances)[number]
 
@@ -88,6 +91,7 @@ export type RpcRequest = RequestFields & { readonly id?: RequestId }
 type RequestFields =
   /** Asks what has become of the request with this `id`. `term` is {@link leaderTermOf} that request. */
   | { readonly type: 'poll'; readonly id: RequestId; readonly term: Term | undefined }
+  /** Lets two nodes compare their identities. */
   | { readonly type: 'hello'; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
   | {
@@ -101,10 +105,11 @@ type RequestFields =
   | ProposeRequest
   | SnapshotRequest
   /**
-   * Responds once the recipient has applied `index`. With `isPromotion`, a recipient that is leaving
-   * refuses.
+   * Responds once the recipient has applied `index`. `isPromotion` means that the recipient is to become a
+   * voter, so it refuses if it is leaving.
    */
   | { readonly type: 'applied'; readonly index: LogIndex; readonly isPromotion?: true }
+  /** The periodic exchange of health and progress. */
   | { readonly type: 'report'; readonly report: MemberReport }
   | ReadyToLeadRequest
   | { readonly type: 'clearance'; readonly clearance: Clearance }
@@ -134,7 +139,7 @@ export interface RpcResponses {
   applied: null
   report: ReportResponse
   readyToLead: null
-  /** Whether the sender may go on. */
+  /** Whether the clearance is granted. */
   clearance: boolean
   /** The new leader. */
   transferLeadership: NodeId
