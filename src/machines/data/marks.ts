@@ -9,11 +9,11 @@ import { FieldsOn } from './private-fields.ts'
 /** What aliases.ts knows about an object that has been stored. */
 export interface Mark {
   /** The id of the first command that has stored the object. */
-  command: number | undefined
+  firstCommandId: number | undefined
   /** The contents that a date or a byte array had in that command. */
-  constant: readonly unknown[] | undefined
+  firstContents: readonly unknown[] | undefined
   /** The id of the latest row in which `Aliases.finish` has found the object. */
-  row: number | undefined
+  latestRowId: number | undefined
 }
 
 /** `new Marked(object)` creates no object. It adds `#mark` to `object`, and returns `object`. */
@@ -36,5 +36,5 @@ export function markOf(object: object): Mark {
 }
 
 function newMark(): Mark {
-  return { command: undefined, constant: undefined, row: undefined }
+  return { firstCommandId: undefined, firstContents: undefined, latestRowId: undefined }
 }
