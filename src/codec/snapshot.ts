@@ -96,7 +96,7 @@ function putConfState(bytes: Uint8Array, start: number, state: ConfState): numbe
   let offset = start
   for (const [i, list] of idLists.entries()) {
     for (const id of state[list]) {
-      bytes[offset] = (i + 1) << 3 // The tag of field `i + 1`, as a varint.
+      bytes[offset] = (i + 1) << 3 // The tag of varint field `i + 1`.
       offset = putVarint(bytes, offset + 1, id)
     }
   }

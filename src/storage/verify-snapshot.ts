@@ -3,7 +3,7 @@ import type { Snapshot } from '../core/types.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /**
- * Verifies a stored snapshot by reading it to its end, which opening a log does not do.
+ * Reads a stored snapshot to its end to verify it. Opening a log does not do that; starting a member does.
  * @throws the error of the store if the data is damaged or missing
  */
 export async function verifySnapshot(store: SnapshotStore, { data }: Snapshot): Promise<void> {
