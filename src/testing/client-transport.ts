@@ -65,7 +65,7 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
         disconnect(checkRequest)
       })
     } else {
-      // `authorize` is empty because test clusters ignore revocations.
+      // Unlike over TCP, `authorize` does not refuse a revoked name.
       const caller = { name, checkRequest, authorize() {} }
       openEnds.set('member', new ClientConnection(member, channel('member', 'client'), caller))
       member.stopListeners.add(disconnect)

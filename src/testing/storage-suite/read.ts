@@ -1,5 +1,5 @@
 /**
- * Tests of the read methods.
+ * Tests of the read methods, on an empty storage and on a compacted log.
  * `fill` writes a snapshot at index 3 and entries 4 to 9.
  */
 

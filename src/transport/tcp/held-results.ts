@@ -54,7 +54,7 @@ export class HeldResults {
 
   /**
    * Records a receipt that the client has echoed. The value is not verified, because `maxQueuedBytes` still
-   * limits the memory of a client that forges it.
+   * limits the socket's queue if the client forges it.
    */
   acknowledge(receipt: Buffer): void {
     if (receipt.length === 4) this.#bytesInFlight -= receipt.readUInt32LE()
