@@ -75,8 +75,8 @@ export class MessageFilter {
     // Nodes send proposals, snapshots and leadership transfers as requests, never as Raft messages. Accepting
     // such a message would bypass the checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return 'dropped'
-    // A stranger is a peer outside this node's membership. Its other messages may be accepted, because this
-    // node may have missed its addition (thesis §4.1).
+    // A stranger, a peer outside this node's membership, never gets a read index. Its other messages may be
+    // accepted, because this node may have missed its addition (thesis §4.1).
     if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return 'dropped'
     if (!this.isSameCluster(from, fingerprint)) return 'sender-in-doubt'
     if (!strangers.accepts(from)) return 'dropped'

@@ -209,8 +209,8 @@ export class Autopilot {
       await this.#change({ reassign: next }, confIndex)
     } catch (error) {
       // A learner can be ready, and yet too slow to catch up (thesis §4.2.1). The plan prefers learners that
-      // have been serving for a while, so that time is reset. Otherwise every round would choose the same
-      // learner, and no other would replace a voter that is dead or leaving.
+      // have been serving for a while, so its serving time is reset. Otherwise every round would choose the
+      // same learner, and no other would replace a voter that is dead or leaving.
       if (refusalReason(error) === 'learner-behind')
         for (const id of next) if (!voters.includes(id)) liveness.restartObservation(id)
       throw error

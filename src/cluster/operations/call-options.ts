@@ -30,8 +30,8 @@ export interface StopOptions {
    * 2. Remaining jobs and the holders of locks are aborted, and finish: 80%.
    * 3. Leader tasks are aborted, and finish: 85%.
    * 4. A leader transfers leadership: 95%.
-   * 5. Pending requests complete: 100%. The node also waits for a snapshot if its log was twice as long as
-   *    the {@link SnapshotPolicy} allows when the node started, and the node does not lead other voters.
+   * 5. Pending requests complete: 100%. The node also waits for a snapshot if it started with a log at
+   *    least twice as long as the {@link SnapshotPolicy} allows, and does not lead other voters.
    */
   readonly timeoutMs?: number | undefined
   /**

@@ -22,7 +22,7 @@ export interface Embedding {
   readonly neverLosesStorage?: boolean
   /** Whether a new cluster starts its revisions from the time instead of 0. */
   readonly startsRevisionsFromTime?: boolean
-  /** Keeps a copy of an on-disk state machine's data before a restore replaces that data. */
+  /** Keeps an on-disk state machine's data that did not come from the cluster. See `NodeConfig`. */
   readonly replacedData?: ReplacedData
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: EmbeddedNode) => void
@@ -73,8 +73,8 @@ export interface EmbeddedNode {
   /** Resolves once the node has applied everything that was committed before the call. It uses no lease. */
   barrier(options: CallOptions): Promise<unknown>
   /**
-   * Tells the other members to which peers this node's connection for entries and commands keeps failing.
-   * They must know, because the same fault may keep the `quorate-raft` command from reaching this node.
+   * Reports the peers to which this node's connection for entries and commands keeps failing. The other
+   * members must know, because the same fault may keep the `quorate-raft` command from reaching this node.
    */
   reportFailingLinks(failingPeers: () => readonly NodeId[]): void
   /** Tells the cluster whether this node's data directory has been deleted or moved. */

@@ -45,7 +45,7 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
  * If a number is ahead of the clock, skipping only `fallbackMs` would give every restore of the backup the
  * same position. A sixteenth of the backup's age is therefore added, so that a later restore skips further.
  * The fraction is small, so that the clock value soon overtakes the result and is used again. Until then, an
- * older backup can get a higher position than a newer one. With a much smaller fraction, two restores that
+ * older backup can get a higher position than a newer one. With less than a twentieth, two restores that
  * are `pauseMs` apart could get the same term.
  *
  * @throws UsageError if the clock is too far in the future

@@ -3,7 +3,7 @@
  * them. There are three changes:
  *
  * - A new cluster activates the version and format level (the version of quorate's own formats) that its
- *   initial members share.
+ *   initial members share. That needs no confirmation.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
  * - The leader reverts a version whose confirmation no longer holds. That is possible only with the
  *   `machines` option, and only until the version's data migration has completed.
