@@ -35,8 +35,8 @@ const maxSamples = 4
 /** On arrival, the expected wait is multiplied by this factor, because the estimate is optimistic. */
 const arrivalMargin = 1.25
 /**
- * The factor at the start is higher, because a request that starts and then
- * times out wastes capacity, and has an unknown outcome.
+ * The factor for starting a request is higher, because a request that starts and then times out wastes
+ * capacity, and has an unknown outcome.
  */
 const startMargin = 1.5
 /**

@@ -66,8 +66,8 @@ export class SnapshotPolicy {
   #costReaches(multiple: number, lastSize: number): boolean {
     const { everyEntries, everyBytes, everyApplyMs, minRatio } = this.#options.snapshots
     const { entries, bytes, durationMs } = this.#replay
-    // Rewriting a large state is only worthwhile after `minRatio` times its size in entries. That does not
-    // apply to an on-disk state machine (`database`), whose snapshot is only a sync.
+    // A long log justifies rewriting the state only once its bytes reach `minRatio` times the state's size.
+    // That does not apply to an on-disk state machine (`database`), whose snapshot is only a sync.
     const minBytes = this.#applier.database === null ? minRatio * lastSize : 0
     const isLogLong = entries >= multiple * everyEntries || bytes >= multiple * everyBytes
     const isReplaySlow = durationMs >= multiple * Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)

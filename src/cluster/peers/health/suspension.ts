@@ -2,7 +2,7 @@
  * Records why a running member must do no work for the application, although it still votes and replicates.
  *
  * - `split`: the cluster was restored or recovered, but the old cluster still has a leader (`split.ts`).
- * - `diverged`: the checksum of this member's state differs from the others' (`requests/checksums.ts`).
+ * - `diverged`: the checksum of this member's state differs from the majority's (`requests/checksums.ts`).
  */
 
 import { type Cancellation, refusalError } from '../../../common/time/waiters.ts'

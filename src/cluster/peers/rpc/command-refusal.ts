@@ -34,7 +34,7 @@ export type EncodedRefusal = readonly [
   retryAfterMs?: number | undefined,
 ]
 
-/** The maximum length of a message, which keeps the response small if every command of a batch is refused. */
+/** Keeps the response small if a whole batch is refused. The message of a `UsageError` is not truncated. */
 const maxRefusalLength = 300
 
 type CommandError = RefusedError | HandlerError | UsageError

@@ -14,10 +14,7 @@ export interface MemberReport {
    * can vote.
    */
   readonly health: Health
-  /**
-   * Present while the member finds a leader in the cluster that this one replaces. See
-   * `split.ts`.
-   */
+  /** Present while the member itself finds a leader in the old, replaced cluster. See `split.ts`. */
   readonly hasFoundSplit?: true | undefined
   /** Present while the member's checksum differs from the majority's. See `requests/checksums.ts`. */
   readonly hasDiverged?: true | undefined
