@@ -6,7 +6,7 @@
 import type { Store, Write } from './store.ts'
 
 type RecordName =
-  /** The version up to which the data needs no migration, if there is data (releases/migrations.ts). */
+  /** The version up to which the data needs no migration. Missing without data (releases/migrations.ts). */
   | 'version'
   /** The name of the migration that has run for this version (releases/migrations.ts). */
   | `migration/${number}`

@@ -34,7 +34,7 @@ export interface RowPage {
  * response.
  */
 export const maxPageRows = 10_000
-/** In characters of keys and values. The row that reaches this length ends its page. */
+/** In characters of keys and values. A page ends once it has this length, and a longer value is cut off. */
 const maxPageLength = 2 ** 20
 
 export function listTables(store: Store): TableInfo[] {

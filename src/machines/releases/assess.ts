@@ -8,7 +8,7 @@
  * | `uninitialized` | Lacks a field that `state()` has    | Run (1)          | Fire   | Adds that field     |
  * | `servable`      | Suits the release                   | Run              | Fire   | Runs due migrations |
  * | `behind`        | Needs a migration of the release    | Wait or fail (2) | Wait   | Runs due migrations |
- * | `incompatible`  | Would be misread. See {@link Cause} | Fail             | Wait   | Runs migrations (3) |
+ * | `incompatible`  | Would be misread. See {@link Cause} | Fail             | Wait   | Runs due ones (3)   |
  *
  * 1. A command stores the initial values itself. A query first waits for the leader to store them.
  * 2. Calls fail if the migration has failed, or its version cannot be activated (replica/refusal.ts).

@@ -10,9 +10,9 @@ import type { Permissions } from './permissions.ts'
 import { ClientConnection, type ServingMember } from './service.ts'
 
 /**
- * Returns the handler that the transport calls for each new connection. `names` are those in the client's
+ * Returns the handler that the transport calls when a client connects. `names` are those in the client's
  * certificate. The handler refuses a client while the node is starting, if the node has no machines, or if
- * `permissions` do not list the client.
+ * `permissions` do not list the client and its certificate is not a member's.
  */
 export function serveClients(
   handle: Readonly<MemberHandle>,

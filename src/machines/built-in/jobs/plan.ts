@@ -212,7 +212,7 @@ export class Planner {
 
 /**
  * Returns the pending slot if it can be skipped in one range with the slots that follow it. That requires
- * that the slot has never run (see `returnedSlot`), and that no later slot has been skipped already.
+ * that the slot has never run (see `returnedSlot`), and that it is still the job's `lastSlot`.
  */
 function skippablePendingSlot(job: Job): number | null {
   const slot = returnedSlot(job)
