@@ -1,8 +1,8 @@
 /**
  * The membership changes that a caller can request: their types, their validation, and the lookup of names.
  *
- * These types must stay compatible: `MembershipChange` is public API, and a follower sends a
- * `RequestedChange` to a leader that may run another release. Applying an entry uses none of this code.
+ * `MembershipChange` is public API, and a follower sends a `RequestedChange` to a leader that may run another
+ * release, so both must stay compatible. No format level covers this code: applying an entry does not use it.
  */
 
 import { isNodeId, isObject } from '../../base/validate.ts'

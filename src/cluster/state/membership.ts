@@ -71,7 +71,7 @@ export interface Membership {
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
   /**
-   * The storage id of each member that joined after the bootstrap, including evicted members, in order of
+   * The storage id of each member that was admitted after the bootstrap, even if evicted, in order of
    * admission. An admission is an entry that binds a member to its storage, so that a wiped disk is detected.
    */
   readonly storageIds: ReadonlyMap<NodeId, number>

@@ -35,7 +35,7 @@ export function nextUpgradeStep(
   { store, staged }: Rows,
   { term, version: activeVersion }: Pick<ApplyContext, 'term' | 'version'>,
 ): UpgradeStep | null {
-  // If the data needs a migration first, `lacksValues` is false, and the migration stores the initial values.
+  // If the data is `behind`, `lacksValues` is false, and the migration stores the initial values.
   // Stored earlier, they would outlive a rollback and override those of a corrected release.
   const lacksValues = !instance.isServable && lacksInitialValues(instance.assess(store))
   if (lacksValues && !instance.failures.areInitialValuesTooLarge) return { type: 'initialize' }
