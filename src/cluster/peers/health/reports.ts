@@ -10,6 +10,7 @@
  * Nothing is written to the log.
  */
 
+import { invariant } from '../../../base/errors.ts'
 import { settlesWithin } from '../../../common/time/async.ts'
 import { isMember, memberIds } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
@@ -162,14 +163,10 @@ export class Reports {
     return { report: this.#buildOwnReport(), others: others.filter(([id]) => id !== peer).slice(0, limit) }
   }
 
-  /**
-   * Builds this node's report. The fields that are not listed here come from the functions registered with
-   * `provide`. The cast is needed because the compiler cannot check that each field has been registered.
-   */
   #buildOwnReport(): MemberReport {
     const { role, zone } = this.#options
     const { lifecycle, core, applier } = this.#parts
-    const provided = Object.entries(this.#providers).map(([name, provide]) => [name, provide()] as const)
+    const { failingLinks } = this.#providers
     return {
       role,
       zone,
@@ -177,8 +174,33 @@ export class Reports {
       isAwaitingVote: lifecycle.state === 'awaiting-vote',
       applied: applier.index,
       commit: core.status().commit,
-      ...Object.fromEntries(provided),
-    } as MemberReport
+      voters: this.#provided('voters'),
+      hasFoundSplit: this.#provided('hasFoundSplit'),
+      hasLostDirectory: this.#provided('hasLostDirectory'),
+      health: this.#provided('health'),
+      lag: this.#provided('lag'),
+      diskLatencyMs: this.#provided('diskLatencyMs'),
+      isOverloaded: this.#provided('isOverloaded'),
+      incarnation: this.#provided('incarnation'),
+      wallTime: this.#provided('wallTime'),
+      clockOffsetMs: this.#provided('clockOffsetMs'),
+      elapsed: this.#provided('elapsed'),
+      version: this.#provided('version'),
+      allowedVersion: this.#provided('allowedVersion'),
+      formatLevel: this.#provided('formatLevel'),
+      packageVersion: this.#provided('packageVersion'),
+      hasDiverged: this.#provided('hasDiverged'),
+      createdAt: this.#provided('createdAt'),
+      // Only an embedding that monitors its connections provides this field (`operations/embedding.ts`).
+      ...(failingLinks && { failingLinks: failingLinks() }),
+    }
+  }
+
+  /** Computes a field with the function that was registered with `provide`. */
+  #provided<Name extends keyof MemberReport>(name: Name): MemberReport[Name] {
+    const provider = this.#providers[name]
+    invariant(provider !== undefined, 'each field of a report has a provider before the first report')
+    return provider()
   }
 
   /** Returns the peer's report, or `null` if it does not respond. */
