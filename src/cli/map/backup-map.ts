@@ -35,7 +35,8 @@ export function restoredMap(
     throw usageError(`${problem}. Its maps are ${maps.join(', ') || 'none'}`)
   }
 
-  // The first leader of a restored cluster reads the clock in the same way.
+  // As for the first leader of a restored cluster, the new term makes the time since the backup count as
+  // downtime, which advances the timers.
   const { store } = machine
   const now = new ExpiryClock('elapsed-with-downtime').read(store, {
     term: info.term + 1,
@@ -56,8 +57,9 @@ function isMap({ store, events }: StoredMachine): boolean {
   const fields = fieldsOf(store).join()
   if (fields === 'leases,owners,registrations,tick,values') return true
 
-  // A map of 1.0.0-rc.1 has only `values`, as an application's machine may have. But later releases store a
-  // declaration, and a map always retains the event of its latest change.
+  // A map of 1.0.0-rc.1 has only the field `values`, as an application's machine may have. Two things tell
+  // them apart: only later releases store the record `declaration`, and a map retains its latest change as an
+  // event.
   if (fields !== 'values' || store.rows('meta').get('declaration') !== undefined) return false
   const latest = events.at(-1)
   if (latest === undefined) return store.rows('state.values').size === 0

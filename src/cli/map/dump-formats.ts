@@ -12,7 +12,7 @@ import type { ValueType } from './options.ts'
 import { parseJson } from './parse-json.ts'
 import { isRecord } from './tagged-json.ts'
 
-/** The numbers of keys that a map cannot take over as they are. */
+/** Counts the keys of a dump that are skipped, or imported only in part. */
 export interface Omissions {
   /** The keys of etcd that are skipped, because a dump does not say when their lease ends. */
   leased: number
@@ -22,7 +22,7 @@ export interface Omissions {
   droppedFlags: number
 }
 
-/** The entries of `map list` and of etcd's `kvs` also have `key` and `value`, but in other encodings. */
+/** An array whose entries have any other property does not come from Consul. */
 const consulProperties = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
 export function isDump(bytes: Buffer): boolean {
@@ -94,7 +94,7 @@ function parseDump(text: string): unknown {
   }
 }
 
-/** Returns the array, unless it is not Consul's, or its keys do not fit into one map. */
+/** @throws InputError if the array is not Consul's, or has several namespaces or partitions */
 function consulEntries(array: unknown[]): unknown[] {
   const entries = array.filter(isRecord)
   if (entries.some((entry) => 'isRegistered' in entry))
@@ -139,7 +139,7 @@ function toText(bytes: Uint8Array, part: string, fix = ''): string {
   return Buffer.from(bytes).toString()
 }
 
-/** The JSON of another system has no tags. */
+/** JSON from etcd or Consul is plain JSON, so a property such as `$Date` is not read as a tag. */
 function toValue(bytes: Uint8Array, type: ValueType | undefined): unknown {
   if (type === undefined)
     throw usageError('The values of etcd and Consul are bytes. Pass --as text, --as json or --as bytes')

@@ -1,4 +1,7 @@
-/** The JSON Lines that `map export` writes and `map import` reads (docs/reference/formats.md). */
+/**
+ * The JSON Lines that `map export` writes and `map import` reads (docs/reference/formats.md). An export has a
+ * header line, a line for each key, and an end line with their count. A file may hold several exports.
+ */
 
 import { positiveInteger } from '../../machines/built-in/shared/schemas.ts'
 import { usageError } from '../errors.ts'
@@ -15,7 +18,7 @@ export interface FileEntry {
 /** Receives each entry of a file. It may throw an `InputError`, which is reported with the entry's line. */
 export type AddEntry = (entry: FileEntry) => void
 
-/** What the first lines of the exports in a file say about its keys. */
+/** The maps and the key prefix that the header lines of a file name. */
 export interface Origin {
   readonly maps: ReadonlySet<string>
   /** Present only if the file is exactly one export. */
@@ -45,7 +48,7 @@ function toLine(record: object): string {
 
 /**
  * The reader's position: at the start of the file, inside an export of which it has read `count` entries, or
- * outside of any export. `prefix` is that of the {@link Origin} if nothing follows the latest export.
+ * outside of any export. `prefix` is set only while the file consists of a single export.
  */
 type Position =
   | { readonly at: 'start' | 'outside'; readonly prefix: string | undefined }

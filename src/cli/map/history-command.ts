@@ -14,7 +14,10 @@ import { toTaggedJson } from './tagged-json.ts'
 /** The value is tagged JSON. */
 type Change = MapChange<unknown> & Pick<RetainedEvent, 'timestamp' | 'revision'>
 
-/** An import of that export would also restore the other keys with the prefix, such as user/10 for user/1. */
+/**
+ * The advice is `map set`, because an import would restore all keys with the prefix, such as user/10 for
+ * user/1.
+ */
 const olderValueAdvice =
   'A value that was written before then is not shown. Find it with `quorate-raft map export NAME --backup FILE --prefix KEY`, and write it with `map set`.'
 
@@ -30,6 +33,7 @@ export const historyCommand: Command = {
     const selection = keySelection(invocation)
     const limit = integerOption(values, 'limit', 1)
     const items = (await RemoteMap.open(invocation)).read('history', ...selection, limit)
+    // The first item says how far back the history reaches. All later items are pages of changes.
     const reach = (await items.next()).value as HistoryReach
     await (values.json === true ? printObject : printTable)(reach, items as Pages<RetainedEvent>, terminal)
     await terminal.drained()
@@ -51,7 +55,8 @@ async function printObject(
   pages: Pages<RetainedEvent>,
   terminal: Terminal,
 ): Promise<void> {
-  terminal.print([`${JSON.stringify(reach).slice(0, -1)},"changes":[`])
+  const unclosedObject = JSON.stringify(reach).slice(0, -1)
+  terminal.print([`${unclosedObject},"changes":[`])
   await printPages(pages, terminal, (page, isFirst) =>
     page.map((event, i) => (isFirst && i === 0 ? '' : ',') + jsonText(toChange(event))),
   )

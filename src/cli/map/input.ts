@@ -53,6 +53,7 @@ export function decodeFile(bytes: Uint8Array, fix = 'Save the file as UTF-8'): s
   try {
     return fileDecoder.decode(bytes)
   } catch {
+    // FF FE is the byte order mark of UTF-16.
     if (bytes[0] !== 0xff || bytes[1] !== 0xfe) throw new InputError(`is not UTF-8. ${fix}`)
     throw new InputError(
       'is UTF-16, not UTF-8. Save the file as UTF-8. In Windows PowerShell, `>` writes UTF-16, so redirect the output in cmd.exe',

@@ -18,8 +18,8 @@ export function printableJson(value: unknown): string {
 }
 
 /**
- * Prints the pages, and returns the number of their items. It does not wait for the reader of the output,
- * because the member keeps an old state until the last page is read. The command holds the unread output.
+ * Prints the pages, and returns the number of their items. Output that has not been read yet is buffered
+ * rather than awaited, because the member must keep an old state until it has sent the last page.
  */
 export async function printPages<Item>(
   pages: Pages<Item>,
@@ -36,13 +36,13 @@ export async function printPages<Item>(
       terminal.print(lines)
       // A write blocks if it goes to a paused terminal, or to a pipe on Windows.
       waitedMs += performance.now() - start
-      // The pages of a backup involve no I/O, during which a signal could arrive.
+      // The pages of a backup involve no I/O, so Ctrl-C is handled only if the loop yields.
       await setImmediate(null, { signal: terminal.signal })
     }
     return count
   } catch (error) {
-    // A member cannot send its reason over a connection that is full. Its timer may start a little
-    // before this one.
+    // A member that disconnects a slow reader cannot send the reason, so it is inferred from the time for
+    // which the output has blocked. The factor 0.9 allows for the member's timer starting a little earlier.
     const { code, message } = toCommandError(error)
     if (code !== 'ERR_TRANSPORT_REQUEST_FAILED' || waitedMs < 0.9 * readTimeoutMs) throw error
     const cause = `The command has waited ${formatDuration(waitedMs)} for the reader of its output, and a member disconnects a reader that is too slow`

@@ -17,6 +17,7 @@ import { toTaggedJson } from './tagged-json.ts'
 
 /** After these errors, another member or a later attempt may continue a watch. */
 const transientCodes = new Set(['ERR_TRANSPORT_CONNECTION', 'ERR_TRANSPORT_REQUEST_FAILED', 'ERR_REFUSED'])
+const reconnectDelayMs = 500
 
 export const mapReadCommands: Commands = {
   'map get': {
@@ -123,8 +124,8 @@ async function printTable(pages: AsyncIterable<ScannedKey[]>, { terminal }: Invo
 }
 
 /**
- * Continues on another member after a failure. Exits with 1 if it has missed a change, or if a restored
- * cluster has replaced its own.
+ * Prints changes, and continues on another member after a failure. Throws if it has missed a change, or if
+ * another cluster has replaced the watched one.
  */
 async function watch(invocation: Invocation): Promise<never> {
   const { terminal } = invocation
@@ -147,6 +148,7 @@ async function watch(invocation: Invocation): Promise<never> {
         if (change !== undefined) printChange(change, invocation)
         await terminal.drained()
       }
+      // The `catch` below treats the end of the stream like a lost connection.
       throw new CommandError('ERR_REFUSED', 'The member has stopped')
     } catch (error) {
       const { code, message } = toCommandError(error)
@@ -155,7 +157,7 @@ async function watch(invocation: Invocation): Promise<never> {
       if (resumeAfter === undefined || !transientCodes.has(code)) throw error
       noteOnce(`${message}. Reconnecting.`)
     }
-    await sleep(500, null, { signal: terminal.signal })
+    await sleep(reconnectDelayMs, null, { signal: terminal.signal })
   }
   throw new CommandError(
     'ERR_WATCH_POSITION',

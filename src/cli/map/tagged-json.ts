@@ -1,7 +1,7 @@
 /**
  * Tagged JSON, in which the commands for maps print and read values (docs/reference/formats.md). A value that
  * JSON lacks is an object whose only property is a tag, as in `{"$BigInt":"7"}`. The default codec is exact
- * too, but a person can neither read nor edit its marks.
+ * too, but its output is not meant to be read or edited.
  */
 
 import { isObject } from '../../base/validate.ts'

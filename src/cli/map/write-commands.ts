@@ -25,6 +25,7 @@ export const mapWriteCommands: Commands = {
     example: `map set flags theme '"dark"' --ttl-ms 60000`,
     // The unknown option may be a secret value that starts with a dash, so the message does not name it.
     describeUnknownOption(args, values) {
+      // The arguments are NAME, KEY and, without --file, VALUE.
       const lacksArgument = args.length < ('file' in values ? 2 : 3)
       return lacksArgument
         ? 'map set has no such option. If a key or a value starts with a dash, put the options first, and then --, as in `quorate-raft map set -- NAME KEY -5`'
@@ -114,8 +115,8 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
   const hasTtlOption = ttlOptionNames.some((option) => values[option] !== undefined)
   if (expiresInMs !== null && !hasTtlOption) await invocation.confirm(describeTtlLoss(key, expiresInMs))
 
-  // The write requires the revision that was read if it keeps that time to live, or if a new time to live
-  // would call for the question above.
+  // The key must be unchanged since the read in two cases: --keep-ttl copies its time to live, or the
+  // operator would have to be asked about a time to live that it has gained meanwhile.
   const dependsOnRead = keepsTtl || (!hasTtlOption && !isConfirmed)
   const requiredRevision = dependsOnRead ? revision : expectedRevision
   const takesOver = isRegistered || isConfirmed
@@ -137,7 +138,8 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
   const type = valueTypeOption(values) ?? 'json'
   if ((argument === undefined) === (values.file === undefined))
     throw usageError('Pass either VALUE, or --file with a file or with - for standard input')
-  // Node.js replaces bytes of an argument that are not UTF-8. JSON may have U+FFFD, because `get` prints it.
+  // Node.js replaces invalid UTF-8 in an argument with U+FFFD. JSON may contain that character, so that the
+  // output of `map get` is always accepted.
   if (type !== 'json' && argument?.includes('\uFFFD') === true)
     throw usageError('The value is not UTF-8, or has the character U+FFFD. Pass it with --file')
   const input = argument ?? (await readValueFile(values.file as string, terminal))
@@ -145,7 +147,7 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
   return reading('The value', () => {
     const text = typeof input === 'string' ? input : decodeFile(input, 'Save it as UTF-8, or pass --as bytes')
     if (type === 'text') return text
-    // A value that starts like JSON has a mistake, which the advice would store as a text.
+    // A value that starts like JSON is probably mistyped JSON, so --as text would be the wrong advice.
     const fix = /^\s*["[{]/.test(text)
       ? ''
       : `. Write a text in double quotes, as in '"dark"', or pass --as text`
@@ -153,7 +155,7 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
   })
 }
 
-/** A program that fails usually prints nothing, and a pipeline does not pass its failure on. */
+/** Refuses empty input, which usually means that the previous program of a pipeline has failed. */
 async function readValueFile(file: string, terminal: Terminal): Promise<Buffer> {
   const bytes = await readInput(file, maxValueFileBytes, terminal)
   // Windows PowerShell starts even an empty file with a byte order mark.

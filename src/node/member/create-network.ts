@@ -13,12 +13,9 @@ import { optionsOf } from './options.ts'
 import { PortlessTransport } from './portless-transport.ts'
 import type { MemberStore } from './store.ts'
 
-const tcpOnlyFix =
-  'It applies only to TCP. To serve clients and the quorate-raft command, pass `listen` and `secret`'
-
 interface Network {
   readonly transport: ClusterTransport
-  /** The TCP transport that `transport` is or wraps, unless `transport` replaces TCP. */
+  /** The TCP transport, without any wrapper. It is absent if the option `transport` replaces TCP. */
   readonly tcp?: TcpTransport
   /** Serves clients and the `quorate-raft` command if `transport` replaces TCP. */
   readonly adminPort?: TcpTransport
@@ -47,7 +44,8 @@ export async function tcpNetwork(options: Options, store: MemberStore, log: Log)
   }
 
   const tcp = createTcp(options, addresses, await tlsLoader?.load(), log)
-  // The addresses may have come from a missing environment variable, so that each server would run alone.
+  // Credentials without any address suggest a missing environment variable. Each server would then silently
+  // form a cluster of its own.
   if (addresses === null && (secret ?? tls) !== undefined) {
     const option = secret === undefined ? 'tls' : 'secret'
     const fix = `Pass \`members\` or \`listen\`. For a node that runs alone and opens no port, omit \`${option}\``
@@ -68,13 +66,18 @@ export async function customNetwork(
   store: MemberStore,
   log: Log,
 ): Promise<Network> {
-  // A port beside that transport would not learn which certificates the cluster has revoked.
+  // `tls` is refused even with `listen`, because that port would not learn of revoked certificates.
   const refused = options.listen === undefined ? optionsOf('tcp') : ['advertise', 'tls', 'permissions']
   const option = refused.find((name) => Reflect.get(options, name) !== undefined)
-  if (option !== undefined) throw new OptionsError(option, 'omitted with `transport`', redacted, tcpOnlyFix)
+  if (option !== undefined) {
+    const fix =
+      'It applies only to TCP. To serve clients and the quorate-raft command, pass `listen` and `secret`'
+    throw new OptionsError(option, 'omitted with `transport`', redacted, fix)
+  }
   if (options.listen === undefined) return { transport, isRemote: hasRemoteAddress(options, transport) }
 
-  // As with TCP, the storage of another member is refused before the options of the port are checked.
+  // Called only for its error: as with TCP, the storage of another member is refused before the port's
+  // options.
   await store.recordedPeers()
   const listen = parseAdminAddress(options.listen)
   const adminPort = createTcp(options, { listen }, undefined, log)
@@ -104,9 +107,9 @@ function isRemoteAddress(address: TcpOptions['listen'] | undefined): boolean {
 }
 
 /**
- * Returns whether a transport that replaces TCP is used beyond loopback. Only addresses of the form
- * `host:port` can tell. The transport may know its own address only once it has started, so those of the
- * peers count too.
+ * Returns whether a transport that replaces TCP is used beyond loopback. Addresses in another form than
+ * `host:port` are ignored. The peers' addresses count too, because the transport may know its own only once
+ * it has started.
  */
 function hasRemoteAddress({ members, join }: NetworkOptions, transport: ClusterTransport): boolean {
   return [transport.advertisedAddress, Object.values(members ?? {}), join]

@@ -39,14 +39,14 @@ export function directoryStore(
 
   /**
    * The only log that `abandon` may delete. It is `null` until a node starts on the log in the directory. A
-   * log that another process has locked, or that does not open, is therefore never deleted. Neither is the
-   * log of a node that rejoins at once, because that log replaces data that must be kept.
+   * log that another process has locked, or that does not open, is therefore never deleted. It also stays
+   * `null` for a node that rejoins in place of a damaged log, whose data must be kept.
    */
   let found: FoundLog | null = null
 
   return {
     async recordedPeers() {
-      // Opening the log reports a directory that cannot be read.
+      // A read error is ignored here, because opening the log reports an unreadable directory.
       const record = await runAsync(fileSystem, readRecord(`${path}/${recordFile}`)).catch(() => 'missing')
       return typeof record === 'string' ? null : record.peers
     },

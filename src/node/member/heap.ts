@@ -5,9 +5,10 @@ import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
 /**
- * A member that receives a snapshot holds its data and its histories twice. If the snapshot was taken during
- * a migration, it holds the data three times. These copies get half of the room, so the divisor is 6. The
- * rest is for the application and for fragmentation: only two rows of 90 KB fit into a V8 page of 256 KiB.
+ * A member that receives a snapshot holds its data and its machines' event histories twice. If the snapshot
+ * was taken during a migration, it holds the data three times. The three copies get half of the heap that the
+ * histories leave, so the divisor is 6. The other half is for the application and for fragmentation: only two
+ * rows of 90 KB fit into a V8 page of 256 KiB.
  */
 export function defaultMaxDataBytes(maxHistoryBytes: number): number {
   const heapBytes = oldGenerationBytes()
@@ -16,9 +17,9 @@ export function defaultMaxDataBytes(maxHistoryBytes: number): number {
 }
 
 /**
- * Only the old generation holds lasting data, and V8 reports only the sum of both generations. By default,
- * the young one has less than a tenth. It does not shrink with `--max-old-space-size`, however: with 64 MiB,
- * V8 reports up to 160 MiB.
+ * Estimates the limit of V8's old generation, which holds the lasting data. V8 reports only the sum of both
+ * generations, of which the old one has at least 90% by default. A configured limit is read from the flags,
+ * because the young generation does not shrink with it: for 64 MiB, V8 reports up to 160 MiB.
  */
 function oldGenerationBytes(): number {
   const total = getHeapStatistics().heap_size_limit

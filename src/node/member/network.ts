@@ -207,12 +207,13 @@ async function deriveAdvertise(
   if (listen.port !== 0 && peers.length > 0) {
     const known = [...peers, ...(recordedPeers ?? []).map(parseAddress)]
     const resolved = await Promise.all(known.map(({ host }) => lookupAll(host).catch(() => [])))
-    // The names may have no records until the first node is up. A route to an address that is reserved for
-    // documentation (RFC 5737, RFC 3849) is the default route, which is only a guess. A guess must not
-    // replace the address at which the members have reached this node before.
+    // The peers' names may not resolve until the first node is up. A new member then guesses the default
+    // route, by routing to addresses that are reserved for documentation (RFC 5737, RFC 3849). A restarted
+    // member must not guess, because that could replace an address that has worked.
     const guesses = recordedPeers === null ? ['192.0.2.1', '2001:db8::1'] : []
-    // A server's own name may resolve to a loopback address. With this node's port, it is this node itself.
-    // A peer that is written as a loopback address still counts, because it shows a cluster on one server.
+    // The list may include this node, under a host name that resolves to loopback here. That entry is
+    // skipped, because it would yield a loopback address. A literal loopback address is kept, because it
+    // shows a cluster on one server.
     const others = resolved.filter((hosts, i) => {
       const { host, port } = known[i] as PeerAddress
       const isThisNode = port === listen.port && !isLoopback(host) && hosts.some(isLoopback)
@@ -257,7 +258,7 @@ function addressToBind(options: NetworkOptions, listen: Setting): PeerAddress {
 async function sourceAddress(wildcard: string, targets: readonly string[]): Promise<string | null> {
   for (const target of targets) {
     if (isIP(wildcard) === 4 && isIP(target) !== 4) continue
-    // Connecting a UDP socket sends nothing.
+    // Connecting a UDP socket only selects a route and sends nothing, so the port, 9, is arbitrary.
     const socket = createSocket(isIP(target) === 4 ? 'udp4' : 'udp6')
     try {
       // Without `exclusive`, the workers of node:cluster would share the socket.

@@ -29,8 +29,8 @@ interface Option {
   /** The part that uses the option. `node` is `RaftNode`, which also gets `name`. */
   readonly owner: 'directory' | 'member' | 'tcp' | 'node' | 'machines'
   /**
-   * A `group` is an object of further options, and a `list` is an array. Other values keep their identity,
-   * such as a logger, or a state machine that is an array.
+   * How the value is copied. A `group` is an object of further options, and a `list` is an array. Other
+   * values keep their identity, such as a logger, or a state machine that is an array.
    */
   readonly copy?: 'group' | 'list'
 }
@@ -106,11 +106,12 @@ function copyOption(path: string, value: unknown): unknown {
   // A Map is left to be refused. Its copy would be an empty object, which is valid.
   if (kind !== 'group' || !isObject(value) || Symbol.iterator in value) return value
 
+  // Walks the prototype chain, to include inherited options and the getters of a class.
   const copy: Record<string, unknown> = {}
-  for (let owner: object | null = value; owner !== null; owner = Reflect.getPrototypeOf(owner)) {
+  for (let source: object | null = value; source !== null; source = Reflect.getPrototypeOf(source)) {
     // The getters of Object.prototype are not options. Examples are `__proto__` and chai's `should`.
-    const isRoot = Reflect.getPrototypeOf(owner) === null
-    for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+    const isRoot = Reflect.getPrototypeOf(source) === null
+    for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(source))) {
       const isOption = property.enumerable === true || ('get' in property && !isRoot)
       if (isOption) copy[name] = copyOption(`${path}.${name}`, Reflect.get(value, name))
     }
@@ -135,8 +136,10 @@ export function toNodeOptions(options: MemberOptions, transport: ClusterTranspor
   const given = ['name', ...optionsOf('node')].map((name) => [name, Reflect.get(options, name)] as const)
   const internals = withInternals(internalsOf(options))
   const shared = { ...Object.fromEntries(given), ...internals, transport } as NodeOptions
+  // The log is not open yet, so a MemStorage stands in for it during the validation.
   const storage = options.storage ?? new MemStorage()
   const { effects } = resolveNodeOptions({ ...shared, storage }).integration
+  // Only a node with `machines` has `effects`, and gets a default quota.
   if (effects === null) return shared
   return { ...shared, maxDataBytes: options.maxDataBytes ?? defaultMaxDataBytes(effects.maxHistoryBytes()) }
 }

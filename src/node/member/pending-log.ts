@@ -9,7 +9,7 @@ export interface PendingJoin {
   /** The metadata of an interrupted attempt, if any. */
   readonly metadata: Metadata | null
   save(metadata: Metadata): Promise<void>
-  /** Returns the real log. */
+  /** Creates the log on disk. */
   create(cluster: NonNullable<Metadata['cluster']>): Promise<AsyncStorage>
   /** Durably deletes the saved metadata. A later repair would otherwise reuse an id that has voted. */
   finish(): Promise<void>
@@ -17,8 +17,8 @@ export interface PendingJoin {
 
 /**
  * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission,
- * which creates the real one. Before that write a node has stored only its identity, and has promised nothing
- * to anyone.
+ * and then delegates to a log on disk. That is safe because, before that write, the node has stored only its
+ * identity, and has neither voted nor acknowledged an entry.
  */
 export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const memory = toAsyncStorage(new MemStorage())

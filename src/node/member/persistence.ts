@@ -6,7 +6,7 @@ import { OptionsError } from '../../base/errors.ts'
 import { MemStorage } from '../../storage/mem-storage.ts'
 import type { DirectoryOptions } from './directory.ts'
 
-/** By their types in statfs(2). */
+/** The keys are the file system types of statfs(2). */
 const volatileFileSystems: Readonly<Record<number, string>> = {
   0x0102_1994: 'tmpfs, which is lost at a reboot',
   0x8584_58f6: 'ramfs, which is lost at a reboot',
@@ -14,7 +14,8 @@ const volatileFileSystems: Readonly<Record<number, string>> = {
 }
 
 /**
- * Checks the file system of `path`, which is in the member's directory. See `MemberStore.checkPersistence`.
+ * Returns a warning if `path`, which is in the member's directory, is on a volatile file system.
+ * @throws OptionsError instead if the member uses a non-loopback address (`isRemote`)
  */
 export function checkDirectory(
   { name, directory }: DirectoryOptions,
@@ -33,7 +34,7 @@ export function checkDirectory(
   throw new OptionsError('directory', 'on a persistent volume', directory, fix)
 }
 
-/** Of all storages, only a `MemStorage` is known not to last. See `MemberStore.checkPersistence`. */
+/** Like `checkDirectory`, for a custom storage. Only a `MemStorage` is known not to last. */
 export function checkStorage(name: string, storage: unknown, isRemote: boolean): string | null {
   if (!(storage instanceof MemStorage)) return null
   const problem = 'a MemStorage, which is lost with its process'

@@ -36,7 +36,9 @@ export interface DirectorySettings {
   readonly path: string
   readonly name: string
   readonly fileSystem: FileSystem
-  /** Returns whether the directory must stay in place. By default it need not. */
+  /**
+   * Returns whether the directory is a mount point or a link, and must not be renamed. By default it may be.
+   */
   readonly hasOwnDisk?: ((path: string) => boolean) | undefined
   readonly log: Log
   /** Opens the WAL at `path`, creating it if necessary. */
@@ -106,7 +108,9 @@ export class MemberDirectory {
     await this.#storage?.close()
   }
 
-  /** Classifies an open log, loads the record, and deletes the join file if the log shows the join's end. */
+  /**
+   * Classifies an open log, and loads the record. Deletes the join file if the log has completed that join.
+   */
   async #examine(storage: Wal, interruptedJoin: Metadata | null): Promise<LogKind> {
     const metadata = readMetadata(storage, { name: this.#settings.name })
     const hasCluster = metadata !== null && metadata.cluster !== null
@@ -214,8 +218,9 @@ export class MemberDirectory {
     yield* writeRecord(this.#repairFile, record)
     this.#hasRepairFile = true
 
-    // Throws if another process has opened the directory in the meantime.
+    // The lock is only a test, which throws if another process has opened the directory in the meantime.
     fileSystem.lock(path).release()
+    // A directory that cannot be renamed has its files moved into a subdirectory instead.
     const renamed = hasOwnDisk?.(path) === true ? null : yield* renameLog(path)
     if (renamed !== null) return [renamed]
 

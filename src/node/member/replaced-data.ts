@@ -1,6 +1,6 @@
 /**
- * Keeps the data that an on-disk state machine held before its first restore. If an empty server has created
- * the cluster and the server with the data joins it, that file is the only copy.
+ * Saves the data of an on-disk state machine to a file before the cluster's snapshot first replaces it. If an
+ * empty server has created the cluster and the server with the data joins it, that file is the only copy.
  */
 
 import { createHash } from 'node:crypto'
@@ -20,11 +20,14 @@ import {
 } from '../../storage/fs/steps.ts'
 import { toWalError } from '../../storage/fs/wal-error.ts'
 
-/** @param directory - the member's directory. Unlike the log's, an operator does not delete it to rejoin */
+/**
+ * @param directory - the member's directory, rather than the log's, which an operator may delete to rejoin
+ */
 export function replacedDataIn(directory: string, fileSystem: FileSystem, log: Log): ReplacedData {
   const run = <Result>(steps: FileSteps<Result>): Promise<Result> => runAsync(fileSystem, steps)
   const tempPath = `${directory}/replaced.tmp`
 
+  /** Returns the name of the new file, or `null` if there is no data. */
   async function write(chunks: AsyncIterable<Uint8Array>): Promise<string | null> {
     const file = await run(openFile(tempPath, 'create'))
     try {

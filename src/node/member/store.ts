@@ -8,8 +8,9 @@ export interface MemberStore {
   /** Returns the known addresses of the other members, or `null` for a new member. */
   recordedPeers(): readonly string[] | null | Promise<readonly string[] | null>
   /**
-   * Returns a warning if the data of a member on loopback, which is probably in development, would not last.
-   * @throws OptionsError if the data of a member with another address would not last
+   * Returns a warning if the data is on volatile storage.
+   * @param isRemote - whether the member uses a non-loopback address, and is thus probably not in development
+   * @throws OptionsError instead of the warning if `isRemote` is true
    */
   checkPersistence(isRemote: boolean): string | null
   /** Opens the log, and starts the node on it. */
