@@ -39,7 +39,7 @@ export class ClientLifecycle {
   readonly #stopListeners = new Set<() => void>()
   #phase: Phase = 'connecting'
   #failure: RefusedError | null = null
-  /** The latest shutdown. */
+  /** The promise of the latest `#shutDown`. */
   #closed: Promise<void> | undefined
   /** Overlapping shutdowns share this promise, because the session is closed only once. */
   #callsFinished: Promise<void> | undefined
@@ -84,18 +84,20 @@ export class ClientLifecycle {
 
   /** Stops the client after its jobs, locks and pending calls. */
   close(timeoutMs: number | undefined): Promise<void> {
-    // An explicit timeout also holds if an earlier call is still waiting.
+    // A call with a timeout cannot share an earlier shutdown, which might take longer than that timeout.
     if (this.#closed === undefined || timeoutMs !== undefined)
       this.#closed = this.#shutDown(stopBudget(this.#options.clock, timeoutMs))
     return this.#closed
   }
 
   async #shutDown(budget: StopBudget): Promise<void> {
+    // Waits for the running jobs and gives up the locks.
     await this.stopHooks.run(budget)
     if (this.#phase === 'stopped') return
 
     this.#phase = 'draining'
     for (const notify of this.#stopListeners) notify()
+    // The share of the shutdown's time for pending calls.
     const waitMs = budget('requests')
     if (waitMs > 0) {
       this.#callsFinished ??= this.#calls.finish()

@@ -16,6 +16,7 @@ export function createMachineClients<M extends Machines>(
   const clients: Record<string, unknown> = {}
   for (const [name, { resolved }] of Object.entries(machines)) {
     const { minVersion, version, borrowsBytes, timerClock } = resolved
+    // With this timer clock, a query may need the time in the log to tell whether a key has expired.
     const queryTraits = { borrowsBytes, needsLogTime: timerClock === 'elapsed-with-downtime' }
     const caller = {
       async propose(call: MachineCall, given: MachineCallOptions, { condition }: CallDetails) {
@@ -29,7 +30,8 @@ export function createMachineClients<M extends Machines>(
       },
     }
 
-    // Only members run schemas. A schema that transforms its input would otherwise do so twice.
+    // The client skips validation, because the member runs the schemas. A schema that transforms its input
+    // would otherwise do so twice.
     const signatures = { ...resolved, validate: (_: string, args: unknown[]) => args }
     const client = createClient(
       name,
@@ -37,6 +39,7 @@ export function createMachineClients<M extends Machines>(
       caller,
       (watch) => new RemoteWatcher(source, name, resolved, watch),
     )
+    // A definition's `client` function wraps the generated methods. Their types are not known here.
     clients[name] = resolved.client === undefined ? client : resolved.client(client as never, context)
   }
   return clients as MachineClients<M>

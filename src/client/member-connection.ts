@@ -40,7 +40,7 @@ import {
 export interface ClientTransport {
   /** Returns the addresses that the `endpoints` stand for now: at least one. It must not reject. */
   resolve(): Promise<readonly string[]>
-  /** Messages may be sent at once. */
+  /** Returns a channel that accepts messages even before it has connected. */
   dial(address: string, listener: ChannelListener, expected?: MemberSource['expected']): Channel
 }
 
@@ -50,6 +50,7 @@ interface Header {
   readonly type?: string
   readonly id: number
   readonly outcome: Outcome
+  /** The revision of the latest event that the member has applied. */
   readonly revision?: number
 }
 
@@ -67,7 +68,7 @@ export class MemberConnection {
   readonly source: MemberSource | undefined
   /** Resolves once the member has confirmed a quorum. Rejects if the connection ends before that. */
   readonly opened: Deferred<void> = deferred()
-  /** The latest status of the member, and the time of its arrival. */
+  /** The member's latest status, and when it arrived. */
   status: MemberStatus | null = null
   statusAt = 0
   /** The highest revision that the member has reported, with a response or a status. */
@@ -131,12 +132,12 @@ export class MemberConnection {
     if (this.#responders.has(id)) this.#channel.send(encodeMessage({ type: 'cancel', id }, ''))
   }
 
-  /** Ignores the response to a request. */
+  /** Ignores a request's response. */
   forget(id: number): void {
     this.#responders.delete(id)
   }
 
-  /** Lets the member send more events. `length` is that of the batches since the last acknowledgment. */
+  /** Lets the member send more events. `length` is the total of the batches since the last call. */
   acknowledge(length: number): void {
     this.#channel.send(encodeMessage({ type: 'acknowledge', id: 0 }, String(length)))
   }
@@ -164,8 +165,8 @@ export class MemberConnection {
       this.#responders.delete(id)
       respond?.(outcome, value)
     } catch (error) {
-      // Another member would not repair the client's own state. The transport would take a rethrown error
-      // for a fault of the connection.
+      // A failed assertion means that the client's own state is broken, so a failover would not help. It is
+      // reported by a callback, because the transport would take a thrown error for a connection fault.
       if (error instanceof InvariantError) this.onInvariantError(error)
       this.end(error as Error)
     }

@@ -62,24 +62,30 @@ interface Attempt {
 const staggerMs = 250
 /** How often the endpoints are resolved, and new candidates are dialed. */
 const refreshMs = 1000
-/** The first rounds log no warning, because a short search is normal during a failover. */
+/** This many rounds of `run` log no warning, because a short search is normal during a failover. */
 const quietRounds = 2
 
 /** The wait after an attempt has failed. It doubles with each attempt. */
 export const minBackoffMs = 50
 const maxBackoffMs = 1000
 
-/** The wait for a first response, and its factor per attempt. `#isPreferred` chooses between the two. */
+/**
+ * How long an address may be silent before it is dialed again, and the factor by which that time grows with
+ * each attempt. `preferredSilence` applies to the addresses that `#isPreferred` selects.
+ */
 const preferredSilence = { initialMs: 1000, growth: 1.2 }
 const otherSilence = { initialMs: 3000, growth: 2 }
 
-/** The wait for a member behind a balancer to become ready (`#redialMs`). It doubles with each attempt. */
+/**
+ * How long a member behind a load balancer gets to become ready before the balancer is dialed again. The time
+ * doubles with each attempt. `urgentRedialMs` is for the member that has just failed (see `#redialMs`).
+ */
 const urgentRedialMs = 150
-/** Longer than `electionGraceMs`, even if the jitter halves it. */
+/** For any other member. It leaves time for an election (`electionGraceMs`), even if jitter halves it. */
 const electionRedialMs = 3 * electionGraceMs
 const maxRedialMs = 30_000
 
-/** `problem` is the latest error with the first of these findings that any candidate has. */
+/** The findings that best explain a failing search, best first. `problem` prefers their errors. */
 const informativeFindings: readonly Finding[] = ['other-cluster', 'rejection', 'own-cluster']
 
 const priorities = { endpoint: 0, memberAddress: 1, source: 2 }
@@ -95,7 +101,7 @@ export class MemberSearch {
   readonly #previous: MemberConnection | null
   /** Has an entry for each address for which `#dialRepeatedly` is running. */
   readonly #findings = new Map<string, Finding>()
-  /** The connections of the attempts that have not ended. */
+  /** The connections of the pending attempts. */
   readonly #connections = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
@@ -269,8 +275,8 @@ export class MemberSearch {
   }
 
   /**
-   * Returns the time after which a balancer gets to choose again. Another member gets time for an election,
-   * but the member that has just failed does not.
+   * Returns the time after which a balancer gets to choose again. A member that is not ready gets time for
+   * an election, unless it is the one that the client has just left, at a preferred address.
    */
   #redialMs(address: string, { name }: MemberStatus, retries: number): number {
     const isUrgent = name === this.#previous?.status?.name && this.#isPreferred(address)
@@ -278,8 +284,8 @@ export class MemberSearch {
   }
 
   /**
-   * Returns whether an address is dialed again soon: the only endpoint, or the address that has worked
-   * before. If all addresses were, slow handshakes would cause ever more handshakes.
+   * Returns whether an address gets the shorter waits: the only endpoint, or the previous connection's
+   * address. With short waits for all addresses, slow handshakes would cause ever more handshakes.
    */
   #isPreferred(address: string): boolean {
     return this.endpoints.length === 1 || address === this.#previous?.address

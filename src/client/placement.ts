@@ -1,7 +1,7 @@
 /**
- * Moves a client that writes often to the leader, and back once it has stopped writing. A follower forwards
- * each command, and then waits for the commit index and applies the command itself. That halves the rate of
- * sequential writes.
+ * Moves a client that writes often to the leader, and back once it has stopped writing. Sequential writes
+ * through a follower are half as fast, because the follower forwards each command, waits for the commit
+ * index, and then applies the command itself.
  *
  * No call waits for a move. The client opens a second connection to the destination, the *probe*, and keeps
  * using its member meanwhile. It switches to the probe at a moment when no call is in flight, so its commands
@@ -14,14 +14,19 @@ import type { SearchOptions } from './member-search.ts'
 import type { MemberStatus, Request } from './protocol.ts'
 
 /**
- * A command adds 1 to the score. A local query subtracts 1, because the leader may be farther away, and so
- * does each second. A client moves to the leader at `writerScore`, and returns at 0.
+ * The *score* measures how much a client would gain from using the leader. It rises by 1 with each command,
+ * and falls by 1 per second. It also falls by 1 with each local query, which a more distant leader would slow
+ * down. A client moves to the leader at `writerScore`, and returns at 0.
  */
 const writerScore = 16
+/** Lets a client return about a minute after its last write. */
 const maxScore = 60
 /** A client does not move to a leader that has this many more clients than the client's member. */
 export const maxExtraClients = 32
-/** About this many clients of a member probe per status, so that handshakes cannot occupy the leader. */
+/**
+ * About this many clients of one member may start a probe each time the member sends its status, so that
+ * handshakes cannot overload the leader.
+ */
 const probesPerStatus = 4
 /** A move is given up unless the probe has succeeded and the calls in flight have ended by this time. */
 const moveTimeoutMs = 2000
@@ -30,9 +35,11 @@ const pauseMs = 30_000
 
 interface Move {
   readonly probe: MemberConnection
+  /** Whether the move leads back to `#home`, and not to the leader. */
   readonly isReturn: boolean
-  /** The destination has applied everything that the client has seen before this time. */
+  /** When the probe was dialed. Once it opens, its member has applied all that the client saw until then. */
   readonly startedAt: number
+  /** Whether the probe has opened, and has shown that the destination is suitable. */
   isConfirmed: boolean
 }
 
@@ -63,7 +70,7 @@ export class Placement {
 
   recordCall({ type, priority, consistency }: Request, timeoutMs: number): void {
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, timeoutMs)
-    // The renewals of leases have high priority. No caller waits for them.
+    // Commands with high priority do not count, because the renewals of leases use it.
     if (type === 'command' && priority !== 'high') this.#score = Math.min(this.#score + 1, maxScore)
     else if (consistency === 'local') this.#score = Math.max(this.#score - 1, 0)
   }
@@ -91,7 +98,8 @@ export class Placement {
     const confirm = (): void => {
       const status = probe.status as MemberStatus
       const hasRoom = !isWriter || status.clients <= clients + maxExtraClients
-      // The probe has taken as long as a call to the destination, which may be far away.
+      // A call to the destination will take about as long as the probe did. That must be at most half of the
+      // shortest timeout, or the move could make calls time out.
       const isNear = 2 * (clock.now() - now) <= this.#shortestTimeoutMs
       this.#shortestTimeoutMs = Infinity
       move.isConfirmed = hasRoom && isNear && status.clusterId === clusterId

@@ -21,9 +21,13 @@ import type { Start, Subscriber, Subscription } from './subscription.ts'
 
 /** How often a waiting watcher with `failIfStale` checks whether the client has lost its member. */
 const stalenessCheckMs = 500
-/** A batch of up to `eventWindow` arrives before even a fast consumer runs. */
+/**
+ * A watcher is paused above this length. The limit exceeds `eventWindow`, because that many characters can
+ * arrive at once, before even a fast consumer runs.
+ */
 const maxQueuedCharacters = 2 * eventWindow
 
+/** `isLast` marks this watcher's last event from one command. */
 type QueuedEvent = [event: PushedEvent, isLast: boolean]
 
 /** The parts of the client that its watchers use. */
@@ -43,8 +47,9 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
   readonly #queue: QueuedEvent[] = []
   #queuedCharacters = 0
   #isPaused = false
+  /** The point in the machine's history up to which the application has read its events. */
   #position: string | undefined
-  /** The position that the member has reported since the last queued event. It applies after the queue. */
+  /** A position that the member has reported after the queued events. It becomes `#position` after them. */
   #progress: string | null = null
   /** Ends the stream after the queued events. */
   #failure: Error | null = null
@@ -87,12 +92,12 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     else this.#start(options)
   }
 
-  /** Subscribes for the first time. An application's watcher first lets the member catch up. */
+  /** Subscribes for the first time, normally after a `position` request, for which the member catches up. */
   #start(options: WatchOptions): void {
     const { calls, subscription, link } = this.#source
     const { machine, request } = this.#subscriber
     const { after } = options
-    // With this hidden option, a built-in machine starts from whatever the member has applied.
+    // With this hidden option, the watchers of the built-in machines skip that request.
     if (withoutBarrier in options) return this.#subscribe(after === undefined ? 'applied-state' : { after })
 
     // A move to another member could make the watcher fail, so the client stays with its member. The built-in

@@ -10,7 +10,7 @@ import type { Request } from './protocol.ts'
 
 interface Session {
   readonly id: number
-  /** The sequence numbers of the active commands, in ascending order. */
+  /** The sequence numbers of the commands that may still be sent or retried, in ascending order. */
   readonly pending: Set<number>
   nextSequence: number
   /**
@@ -50,8 +50,8 @@ export class Sessions {
   /**
    * Gives a command the next sequence number. Returns `null` if the command must wait, either for a new
    * session, which this method starts to open, or for earlier commands.
-   * @param window - the most by which the number may exceed that of the last acknowledged command. Beyond it,
-   * the cluster would discard a result that a retry needs
+   * @param window - how far the sequence number may be ahead of `acknowledgedIn(session)`. Beyond that, the
+   * cluster could discard a result that a retry needs
    */
   admit(window: number): Place | null {
     const session = this.#current
@@ -72,7 +72,7 @@ export class Sessions {
     session.pending.delete(sequence)
   }
 
-  /** Records that the command was applied, which keeps its session open. */
+  /** An applied command keeps its session open. */
   succeeded({ session, sentAt }: Place): void {
     session.usedAt = Math.max(session.usedAt, sentAt)
   }
@@ -90,6 +90,7 @@ export class Sessions {
   }
 
   async #replace(old: Session | null): Promise<void> {
+    // A session with pending commands stays open for their retries, until the cluster evicts it.
     if (old?.pending.size === 0) this.#caller.call({ type: 'closeSession' }, old.id, {}).catch(() => {})
     let refusal: RefusedError | null = null
     try {

@@ -32,7 +32,7 @@ export interface Subscriber {
 /** A subscriber receives the events after the position `after`. */
 interface Position {
   readonly after: string
-  /** Extends the stream backward from `after`, to the application's call of `watch`. */
+  /** When the application called `watch`. The member also sends the events from then up to `after`. */
   readonly since?: CallTime | undefined
 }
 
@@ -46,8 +46,8 @@ interface Registration {
   /** The id of the latest `watch` request, or `null` if the client had no connection to send one. */
   readonly requestId: number | null
   /**
-   * Where the next request starts. It is `unknown` from a request for the `applied-state` until the member
-   * has sent an event or its progress.
+   * Where a repeated request would start. After a request for the `applied-state`, that is `unknown` until
+   * the member has reported a position, with an event or with `Progress`.
    */
   start: Start | 'unknown'
 }
@@ -57,14 +57,14 @@ export class Subscription {
   /** The registrations whose requests were sent on the current connection. */
   readonly #byRequestId = new Map<number, Registration>()
   #connection: MemberConnection | null = null
-  /** The length of the batches since the last acknowledgment. See `eventWindow`. */
+  /** The total length of the batches of events that the client has not acknowledged. See `eventWindow`. */
   #unacknowledgedLength = 0
   /** The number of watchers that keep the client from moving. */
   #pins = 0
 
   /**
    * Returns whether the client may leave a healthy member (`placement.ts`) for one that has applied
-   * `revision`. That member would refuse a later position.
+   * `revision`. That member would refuse a subscriber whose position lies after `revision`.
    */
   canMove(revision: number): boolean {
     const canResume = ({ start }: Registration): boolean =>
@@ -144,13 +144,17 @@ export class Subscription {
       registration.subscriber.onEvent(event, continues !== true)
     }
 
+    // Acknowledging each quarter of the window lets the member keep sending.
     this.#unacknowledgedLength += batch.length
     if (this.#unacknowledgedLength < eventWindow / 4) return
     this.#connection?.acknowledge(this.#unacknowledgedLength)
     this.#unacknowledgedLength = 0
   }
 
-  /** The position of a subscriber that gets no events would otherwise drop out of the history. */
+  /**
+   * Moves each subscriber that has all its events to the latest position. A member keeps only recent events,
+   * so a subscriber that selects none of them could otherwise not resume after a failover.
+   */
   #advancePositions(progress: Progress): void {
     const positions = new Map(progress.positions)
     const behind = new Set(progress.behind)

@@ -3,21 +3,26 @@
  * lasting overload, the oldest call of a queue is always about to time out. Without a reserve, every command
  * would be applied after its caller has given up.
  *
- * A client has a fixed window, so its own queue can grow while its member has capacity to spare. At each
- * response, it refuses the calls at the head of the queue that lack the reserve. The estimate uses response
- * times instead of the throughput, because calls that time out also measure them. No call is refused at its
- * arrival because of an estimate: the callers of a service would retry sooner, and their retries would occupy
- * its event loop.
+ * The member cannot prevent that. A client limits its calls in flight, so its own queue can grow while the
+ * member has capacity to spare. At each response, the client therefore refuses the oldest queued calls that
+ * have less time left than the reserve. It does not refuse them on arrival, because their callers would retry
+ * sooner, and the retries would occupy the event loop.
+ *
+ * The estimate uses response times instead of the throughput, because even a call that times out yields a
+ * response time.
  */
 
 import type { RequestContext } from '../common/time/waiters.ts'
 
-/** Covers a pause that earlier responses do not predict, such as a garbage collection. */
+/** The least reserve, as a share of the timeout. It covers unforeseen pauses, such as garbage collection. */
 const minShareOfTimeout = 0.1
 const responseTimeFactor = 2
 
 export class TimeReserve {
-  /** The peak of the recent response times. It decays by a factor of about e per round trip. */
+  /**
+   * The peak of the recent response times. With n calls in flight, each response lowers it by 1/n, so it
+   * falls to about a third per round trip.
+   */
   #responseMs = 0
 
   msFor({ timeoutMs }: RequestContext): number {
@@ -26,8 +31,8 @@ export class TimeReserve {
 
   /**
    * Records a response time. It counts only up to the reserve with which its call was sent, so the reserve
-   * at most doubles per round trip. One long pause, such as an election, would otherwise refuse the rest of a
-   * burst that has plenty of time.
+   * at most doubles per round trip. One long pause, such as an election, would otherwise make the client
+   * refuse queued calls that have plenty of time.
    * @param inFlight - the number of calls in progress, including this one
    */
   record(responseMs: number, reservedMs: number, inFlight: number): void {

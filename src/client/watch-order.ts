@@ -1,7 +1,8 @@
 /**
- * Holds back the calls that follow `watch()` on the same machine, until the watcher has its position. The
- * position could otherwise lie after the event of such a command, or after a change that such a query has
- * missed. Sending the requests in order is not enough, because a member may complete them in any order.
+ * Holds back the calls that follow `watch()` on the same machine, until the member has answered the
+ * watcher's `position` request, which determines where the watcher starts. The watcher could otherwise start
+ * too late, and miss the event of a later command, or a change that a later query has not seen either.
+ * Sending the requests in order is not enough, because a member may complete them in any order.
  *
  * The calls wait here and not in their queues, where they would delay the calls of other machines, such as
  * the renewal of a lock.
