@@ -27,7 +27,8 @@ export async function readMachines(file: string, terminal: Terminal): Promise<Ba
     const reader = new ChunkReader(data)
     // The membership is not needed, so a placeholder serves as the configuration.
     const { confState } = initialMembership([])
-    const { elapsed } = await readHeader({ ...info, confState }, reader, false)
+    const tracksChanges = false
+    const { elapsed } = await readHeader({ ...info, confState }, reader, tracksChanges)
     const { machines } = await readSnapshot(reader.rest(), new TimeSlice()).catch((error: unknown) => {
       if (isRaftError(error) || terminal.signal.aborted) throw error
       throw new CommandError(
@@ -35,7 +36,7 @@ export async function readMachines(file: string, terminal: Terminal): Promise<Ba
         `${file} has no machines that this release can read. Its members may have their own \`stateMachine\``,
       )
     })
-    // The last frame shows that the backup is complete.
+    // Reading the remaining data throws if the backup is truncated.
     for await (const _ of data);
     return { info, elapsed, machines }
   })

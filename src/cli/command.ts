@@ -61,7 +61,7 @@ const optionTable = {
 export const options: Readonly<Record<OptionName, Option>> = optionTable
 
 export interface Invocation {
-  /** The positional arguments. The required ones are present. */
+  /** The positional arguments. Despite the type, only the required ones are certain to be present. */
   readonly args: readonly [string, string]
   readonly values: Values
   readonly terminal: Terminal
@@ -87,7 +87,7 @@ export interface Command {
   readonly example: string
   /** The exit code if the output cannot be written. The default is that of a failure. */
   readonly outputErrorExitCode?: number
-  /** Replaces the message for an unknown option, which names the option. */
+  /** Returns the message for an unknown option. The default message quotes that option. */
   describeUnknownOption?(args: readonly string[], values: object): string
   /** Returns `null` if it has printed its own output. */
   run(invocation: Invocation): Promise<Outcome | null>

@@ -10,7 +10,8 @@ import { listNames } from './terminal.ts'
 type Views = Survey['views']
 
 /**
- * Returns a client, and the views of the cluster that `--endpoints` selects, the most reliable view first.
+ * Returns a client, and the views (status reports) of the members of the cluster that `--endpoints` selects,
+ * the most reliable view first.
  * @throws CommandError if no member responds, or the endpoints belong to different clusters
  */
 export async function connect({ values, terminal }: Invocation): Promise<{ client: Client; views: Views }> {
@@ -22,9 +23,9 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
   const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
   const conflict = diagnoseMixedClusters([target, ...othersAtEndpoints])
   if (conflict !== null) throw usageError(`${conflict.problem} Check --endpoints`)
-  // A shut-out process runs on a copy of a member's data, so it has the id and the addresses of the original
-  // cluster. A command for such a copy, as in a test of a restore, must not reach the original members, and a
-  // command for the original members must not reach a copy.
+  // A cluster shuts out a process that runs on a copy of a member's data. That process still reports the
+  // cluster's id and addresses. A command for such a copy, as in a test of a restore, must not reach the
+  // original members, and a command for the original members must not reach a copy.
   const isTargetShutOut = target.health === 'shut-out'
   const targetViews = views.filter(
     ({ clusterId, health }) => clusterId === target.clusterId && (health === 'shut-out') === isTargetShutOut,

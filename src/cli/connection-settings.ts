@@ -20,10 +20,13 @@ export function settingsOf(options: Values, env: NodeJS.ProcessEnv): Settings {
 export function parseEndpoints(list = '127.0.0.1:7100'): [string, ...string[]] {
   const endpoints = list.split(',').map((endpoint) => endpoint.trim())
   // The password of a URL may contain commas, so none of the parts is shown.
-  const withUser = endpoints.findIndex((endpoint) => endpoint.includes('@'))
-  if (withUser !== -1)
-    throw usageError(`Expected host:port in --endpoints, but entry ${withUser + 1} has a user or a password`)
-  const invalid = endpoints.find((endpoint) => !isAddress(parseAddress(endpoint), false))
+  const indexWithUser = endpoints.findIndex((endpoint) => endpoint.includes('@'))
+  if (indexWithUser !== -1)
+    throw usageError(
+      `Expected host:port in --endpoints, but entry ${indexWithUser + 1} has a user or a password`,
+    )
+  const allowAnyPort = false
+  const invalid = endpoints.find((endpoint) => !isAddress(parseAddress(endpoint), allowAnyPort))
   if (invalid === undefined) return endpoints as [string, ...string[]]
   throw usageError(`Expected host:port in --endpoints, got "${hidePassword(invalid)}"`)
 }
@@ -44,7 +47,7 @@ export function readCredentials(setting: Settings, env: NodeJS.ProcessEnv): Part
   if (!isComplete && (ca ?? cert ?? key) !== undefined) throw usageError('Pass all of --ca, --cert and --key')
   const tls = isComplete ? readTls({ ca, cert, key }, paths) : undefined
   const secret = readCredential('secret-file', setting('secret-file')) ?? (env['QUORATE_SECRET'] || undefined)
-  // Without credentials there is nothing to disclose, and a member that requires them says so.
+  // `insecure` permits plain TCP if there is no secret. A member that requires credentials rejects that.
   return tls === undefined ? { secret, insecure: true } : { tls }
 }
 
@@ -55,7 +58,7 @@ function readCredential(option: string, path: string | undefined): string | unde
     return readFileSync(path, 'utf8')
   } catch (error) {
     // The operator may have passed the secret or the key itself in place of its path.
-    const isHidden = (option === 'secret-file' || mayBeKey(path)) && !isPath(path)
+    const isHidden = (option === 'secret-file' || mayBeKey(path)) && !isLikelyPath(path)
     const file = isHidden ? 'the file' : `the file ${path}`
     const hint = path.endsWith('\r')
       ? '. Its path ends with a carriage return, as in a script from Windows'
@@ -65,10 +68,10 @@ function readCredential(option: string, path: string | undefined): string | unde
 }
 
 /**
- * Returns whether a text names a file, apart from white space, or is in an existing directory. The root and
- * the working directory do not count, because a secret in Base64 can seem to be in either.
+ * Returns whether a text is a path rather than a secret: the trimmed text names a file, or its directory
+ * exists. The root and the working directory do not count, because a Base64 secret can seem to be in either.
  */
-function isPath(text: string): boolean {
+function isLikelyPath(text: string): boolean {
   const directory = dirname(text)
   return existsSync(text.trim()) || (!['', '.'].includes(basename(directory)) && existsSync(directory))
 }

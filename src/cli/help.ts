@@ -3,17 +3,20 @@
 import { type Command, type Commands, connectionOptions, type OptionName, options } from './command.ts'
 import { style, wrap } from './terminal.ts'
 
+const optionColumnWidth = 27
+const commandColumnWidth = 17
+
 function flag(name: OptionName): string {
   return `--${name} ${options[name].value ?? ''}`.trim()
 }
 
 function optionLines(names: readonly OptionName[]): string[] {
-  return names.flatMap((name) => wrap(options[name].help, `  ${flag(name).padEnd(27)}`))
+  return names.flatMap((name) => wrap(options[name].help, `  ${flag(name).padEnd(optionColumnWidth)}`))
 }
 
 function sectionLines(title: string, commands: Commands): string[] {
   const lines = Object.entries(commands).flatMap(([name, { summary }]) =>
-    wrap(summary, `  ${name.padEnd(17)}`),
+    wrap(summary, `  ${name.padEnd(commandColumnWidth)}`),
   )
   return ['', style('bold', title), ...lines]
 }

@@ -1,4 +1,4 @@
-/** The commands for the jobs of a `scheduler`. */
+/** The commands for the jobs of a `scheduler`. A slot is a time at which a job is due. */
 
 import { escapeControls } from '../common/diagnostics/text.ts'
 import { type JobInfo, listAllJobs } from '../machines/built-in/jobs/info.ts'
@@ -28,6 +28,7 @@ export const jobCommands: Commands = {
         String(job.failed),
       ])
       const header = ['MACHINE', 'NAME', 'SCHEDULE', 'STATE', 'NEXT', 'DONE', 'FAILED']
+      // A single machine needs no MACHINE column.
       const lines = table([header, ...rows].map((row) => row.slice(machines.length === 1 ? 1 : 0)))
       return { json: jobs, lines: jobs.length === 0 ? ['There are no jobs.'] : lines }
     },
@@ -64,32 +65,33 @@ export const jobCommands: Commands = {
     },
   },
 
-  'job pause': change('pause', 'paused', {
+  'job pause': changeCommand('pause', 'paused', {
     summary: 'Stop starting runs of a job',
     details:
       'A running attempt continues, and a triggered run that has not started is cancelled. The job stays paused across restarts.',
   }),
 
-  'job resume': change('resume', 'resumed', {
+  'job resume': changeCommand('resume', 'resumed', {
     summary: 'Continue a paused job',
     details:
       "Due slots that have not started are recorded as skipped. A job with `missed: 'all'` runs them instead.",
   }),
 
-  'job trigger': change('trigger', 'triggered', {
+  'job trigger': changeCommand('trigger', 'triggered', {
     summary: 'Request an extra run of a job',
     details:
       'The run starts after the current slot and before other due slots, also if the job is paused. `job show` reports its outcome.',
   }),
 
-  'job remove': change('remove', 'removed', {
+  'job remove': changeCommand('remove', 'removed', {
     summary: 'Delete a job, its history and its due slots',
     details: 'A member or client that still has the job in its code creates it anew at its next start.',
     warning: 'will be deleted with its history and its due slots, and a running attempt will be aborted',
   }),
 }
 
-function change(
+/** Returns a command that calls the scheduler's `method`. With a `warning`, it asks for confirmation. */
+function changeCommand(
   method: string,
   participle: string,
   { warning, ...help }: Pick<Command, 'summary' | 'details'> & { readonly warning?: string },

@@ -25,11 +25,12 @@ export const lockCommands: Commands = {
       const held: (LockInfo & { machine: string })[] = []
       const pending: typeof held = []
       for (const machine of machines) {
-        const snapshot = await query(machine, invocation.args.at(0))
+        const snapshot = await queryLocks(machine, invocation.args.at(0))
         for (const request of snapshot.held) held.push({ machine: machine.name, ...request })
         for (const request of snapshot.pending) pending.push({ machine: machine.name, ...request })
       }
 
+      // The sort is stable, so each lock's holders precede its waiting requests.
       const rows = [...held, ...pending]
         .sort(
           (a, b) => a.machine.localeCompare(b.machine) || Number(a.name > b.name) - Number(a.name < b.name),
@@ -46,6 +47,7 @@ export const lockCommands: Commands = {
           value === undefined ? '-' : printable(typeof value === 'string' ? value : JSON.stringify(value)),
         ])
 
+      // A single machine needs no MACHINE column.
       const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE', 'LIMIT', 'VALUE']
       return {
         json: { held, pending },
@@ -72,7 +74,7 @@ export const lockCommands: Commands = {
 
       const machine = await findMachine(invocation, 'locks')
       const targets = requestsToRelease(
-        await query(machine, name),
+        await queryLocks(machine, name),
         values.token === undefined ? undefined : Number(values.token),
       )
       const lock = `the lock ${printable(name)}`
@@ -85,6 +87,7 @@ export const lockCommands: Commands = {
       }
 
       const members = [...new Set(targets.map(({ member }) => printable(member)))].join(', ')
+      // Only a holder has a token.
       const isWaiter = targets[0]?.token === null
       await confirm(
         isWaiter
@@ -110,7 +113,7 @@ export const lockCommands: Commands = {
   },
 }
 
-async function query(machine: RemoteMachine, name: string | undefined): Promise<LockSnapshot> {
+async function queryLocks(machine: RemoteMachine, name: string | undefined): Promise<LockSnapshot> {
   const { held, pending } = await readLocks((after) => machine.query('list', name, after), Date.now)
   return { held: held.map(withJsonValue), pending: pending.map(withJsonValue) }
 }

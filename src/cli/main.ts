@@ -8,7 +8,8 @@ import type { Io } from './terminal.ts'
 
 const argv = process.argv.slice(2)
 
-// The first signal lets the command remove its partial files. A second one ends the process at once.
+// A signal interrupts the command, which can then remove its partial files. The process ends at once if the
+// signal is repeated, or if the command has finished and only its output is pending.
 const interrupted = new AbortController()
 let hasFinished = false
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
@@ -23,7 +24,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 // Standard error may be on the same full disk. Unhandled, its error would replace the exit code.
 process.stderr.on('error', () => {})
 
-/** `process.stdout` ignores a short write to a file, which is what a disk does when it fills up. */
+/** Replaces `process.stdout` for a file, because that stream ignores the short write of a full disk. */
 const outputFile: Io['stdout'] = {
   write(text, callback) {
     try {

@@ -1,4 +1,4 @@
-/** Finds the machines of a running cluster by their kind, and calls their commands and queries. */
+/** Finds the machines of a cluster by kind, such as `locks`, and calls their commands and queries. */
 
 import { parseValue, stringifyValue } from '../common/encoding/codecs.ts'
 import type { Client } from './client.ts'
@@ -36,16 +36,16 @@ export async function machinesAt(client: Client, endpoint: string, kind: string)
  * @throws CommandError if there is none
  */
 export async function findMachines(invocation: Invocation, kind: string): Promise<RemoteMachine[]> {
-  const { machine } = invocation.values
+  const { machine: wantedName } = invocation.values
   const { client, views } = await connect(invocation)
   const all = await machinesAt(client, views[0].endpoint, kind)
-  const selected = all.filter(({ name }) => name === (machine ?? name))
+  const selected = all.filter(({ name }) => name === (wantedName ?? name))
   if (selected.length > 0) return selected
   throw new CommandError(
     'ERR_REFUSED',
     all.length === 0
       ? `The \`machines\` option of the members has no ${kind}()`
-      : `No ${kind}() is named ${machine}. Pass --machine ${all.map(({ name }) => name).join(' or ')}`,
+      : `No ${kind}() is named ${wantedName}. Pass --machine ${all.map(({ name }) => name).join(' or ')}`,
   )
 }
 

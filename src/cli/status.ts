@@ -19,7 +19,7 @@ import { nextActivationOf } from './upgrade.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
 
-/** The other columns take the rest of the line. */
+/** A longer name is shortened in the middle, so that the table of members fits the line. */
 const maxNameLength = 26
 
 export function formatStatus(
@@ -60,6 +60,7 @@ export function formatStatus(
     const member = members.find(({ address }) => address === endpoint)
     // The table already shows that this member is down.
     if (member?.isAlive === false && isDown(error)) continue
+    // With a custom transport, the members' addresses are not endpoints, so a mismatch means nothing.
     const advice =
       member === undefined && members.length > 0 && isDown(error) && views[0].hasOwnTransport !== true
         ? '. No member has this address. To let its node join, move any old directory aside, and start it with an empty one, and with a running member in `join`. Otherwise delete it from --endpoints.'
@@ -91,7 +92,7 @@ function describeView({ name, endpoint, clusterId, leader, term, members }: Reac
   return wrap(`${name} at ${endpoint}: ${belief} in term ${term}; hears from ${heard}`, '- ')
 }
 
-/** Neither different versions of quorate nor a pending format level affect the verdict. */
+/** Reports mixed versions of quorate, and a format level that can be activated. Neither is a finding. */
 function describePackages(view: Reached, members: readonly MemberStatus[]): string[] {
   const lines: string[] = []
   const known = members.filter(({ packageVersion }) => packageVersion !== null)
@@ -101,7 +102,7 @@ function describePackages(view: Reached, members: readonly MemberStatus[]): stri
   }
 
   const { formatLevel } = nextActivationOf(view)
-  // A new cluster activates its level by itself, as soon as it has a leader.
+  // The advice requires a leader, because a new cluster activates its level by itself once it has one.
   if (formatLevel > view.formatLevel && view.blockedBy.length === 0 && view.leader !== null) {
     const advice = 'Run `quorate-raft activate` once you no longer need to roll back the package.'
     const reason =
@@ -136,7 +137,7 @@ function describeTolerance(
 function formatMember(member: MemberStatus, leader: string | null): string[] {
   const { name, role, version, silenceMs, lagEntries, diskLatencyMs } = member
   const health = member.health === 'ready' && member.isOverloaded ? 'overloaded' : member.health
-  const half = (maxNameLength - 2) / 2
+  const half = (maxNameLength - '..'.length) / 2
   return [
     name.length > maxNameLength ? `${name.slice(0, half)}..${name.slice(-half)}` : name,
     name === leader ? 'leader' : role,
