@@ -1,25 +1,31 @@
 /** Finds the member to which a command sends its request. */
 
 import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
-import { Client, type Reached, type Survey } from './client.ts'
+import { Client, type Reached } from './client.ts'
 import type { Invocation } from './command.ts'
 import { diagnoseMixedClusters } from './diagnosis.ts'
 import { CommandError, usageError } from './errors.ts'
+import { type Survey, Surveyor } from './survey.ts'
 import { listNames } from './terminal.ts'
 
-type Views = Survey['views']
+interface Connection {
+  readonly client: Client
+  readonly surveyor: Surveyor
+  /** The views (status reports) of the cluster's members, the most reliable first. */
+  readonly views: Survey['views']
+}
 
 /**
- * Returns a client, and the views (status reports) of the members of the cluster that `--endpoints` selects,
- * the most reliable view first.
+ * Surveys the cluster that `--endpoints` selects.
  * @throws CommandError if no member responds, or the endpoints belong to different clusters
  */
-export async function connect({ values, terminal }: Invocation): Promise<{ client: Client; views: Views }> {
+export async function connect({ values, terminal }: Invocation): Promise<Connection> {
   const client = new Client(values, terminal)
-  const { views } = await client.survey()
+  const surveyor = new Surveyor(client)
+  const { views } = await surveyor.survey()
   // The survey also asks the addresses that the members list, and such an address may now belong to another
   // cluster. Only the members at the operator's endpoints therefore select the cluster.
-  const isMemberAtEndpoint = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
+  const isMemberAtEndpoint = (view: Reached): boolean => view.clusterId !== null && surveyor.isGiven(view)
   const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
   const conflict = diagnoseMixedClusters([target, ...othersAtEndpoints])
   if (conflict !== null) throw usageError(`${conflict.problem} Check --endpoints`)
@@ -31,7 +37,7 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
     ({ clusterId, health }) => clusterId === target.clusterId && (health === 'shut-out') === isTargetShutOut,
   )
   // The list is not empty, because it includes `target`.
-  return { client, views: targetViews as unknown as Views }
+  return { client, surveyor, views: targetViews as unknown as Survey['views'] }
 }
 
 /** @throws CommandError if no member has the name */

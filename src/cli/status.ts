@@ -2,8 +2,9 @@
 
 import { digestFormatLevel } from '../cluster/api/cluster-version.ts'
 import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
-import { isDown, type Reached, type Survey } from './client.ts'
+import type { Reached } from './client.ts'
 import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
+import { isDown, type Survey } from './survey.ts'
 import {
   formatBytes,
   formatDuration,

@@ -1,10 +1,11 @@
 /** Checks the output of `quorate-raft status` for states that are too brief to catch in a running cluster. */
 
 import { expect, test } from 'vitest'
-import type { Reached, Survey } from '../../src/cli/client.ts'
+import type { Reached } from '../../src/cli/client.ts'
 import { diagnose } from '../../src/cli/diagnosis.ts'
 import { fromFailure, toCommandError } from '../../src/cli/errors.ts'
 import { formatStatus } from '../../src/cli/status.ts'
+import type { Survey } from '../../src/cli/survey.ts'
 import type { MemberStatus } from '../../src/cluster/operations/cluster-status.ts'
 import type { Health } from '../../src/common/api/health.ts'
 import { handshakeError } from '../../src/transport/tcp/errors.ts'
