@@ -2,15 +2,17 @@
  * Decides which of this node's commands are refused for lack of time or memory. A command is checked three
  * times, and each check returns `null` to let the command pass:
  *
- * 1. When it arrives, `rejectIfOverloaded` checks whether it can complete in time.
+ * 1. When it arrives, `rejectIfOverloaded` checks whether it can complete in time, and whether memory is
+ *    already known to be exhausted.
  * 2. Once it is encoded, `reserveMemory` checks whether it fits in `maxPendingBytes`.
  * 3. When it leaves the queue, `checkSubmission` checks the time again.
  *
  * The first two checks refuse a call, for which they return a promise that rejects after a short delay
  * (`delayed-rejections.ts`). The third refuses a proposal, which has its own promise, and returns the error.
  *
- * `load-shedder.ts` estimates the time, from the progress that `proposals.ts` reports. `proposal-queue.ts`
- * defines the lanes. Work is size, measured in small commands (`proposal-window.ts`).
+ * `load-shedder.ts` estimates the time, from the progress that `proposals.ts` reports. A proposal waits in a
+ * lane of the queue (`proposal-queue.ts`). Once submitted to the leader, it occupies the window until it is
+ * applied (`proposal-window.ts`). Its work is its size, in units of one small command.
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -60,7 +62,7 @@ export class ProposalAdmission {
   readonly #delayedRejections: DelayedRejections
   /** The size of the data of the pending proposals in the lanes `normal` and `patient`. */
   #pendingBytes = 0
-  /** Set from a refusal for lack of memory until a proposal releases memory. */
+  /** The latest refusal for lack of memory. New commands get it too, until a proposal releases memory. */
   #memoryError: RefusedError | null = null
   #overloaded = 0
   /** The time at which a proposal of this node was last applied. */
@@ -161,8 +163,8 @@ export class ProposalAdmission {
   }
 
   /**
-   * Returns the error for a proposal that is cancelled while it has no submission. If the proposal timed out
-   * while earlier proposals were still being applied, the cause is overload rather than a lost quorum.
+   * Returns the error for a proposal that is cancelled while it waits to be submitted. If the proposal timed
+   * out while earlier proposals were still being applied, the cause is overload rather than a lost quorum.
    */
   cancellationError(resends: number, cancellation: Cancellation): Error {
     const { clock, limits } = this.#options

@@ -19,15 +19,15 @@ interface Source {
 }
 
 /**
- * The first evaluation that is too slow may have coincided with a pause of the process, so the command gets a
- * second evaluation.
+ * A command fails after this many evaluations (runs on the leader, to compute its effect) have exceeded the
+ * time limit. One is not enough, because it may have coincided with a pause of the process.
  */
 const maxSlowEvaluations = 2
 
 /**
- * Removes from the queue the proposals that fit in the window and in one request, and returns them. Internal
- * proposals form their own batch. So do forwarded proposals of high priority, because the leader accepts or
- * refuses a batch as a whole.
+ * Removes from the queue the proposals that fit in one request and in the window of unapplied proposals, and
+ * returns them. Internal proposals form their own batch. So do forwarded proposals of high priority, because
+ * the leader accepts or refuses a batch as a whole.
  * @param refuse - settles a proposal that must not be submitted, which removes it from the queue
  */
 export function takeBatch(
@@ -44,6 +44,7 @@ export function takeBatch(
   // The callback returns whether to continue with the next proposal.
   queue.visit((proposal) => {
     if (proposal.slowEvaluations >= maxSlowEvaluations) {
+      // Each slow evaluation has set `lastLeaderError`.
       refuse(proposal, proposal.lastLeaderError as Error)
       return true
     }
@@ -75,7 +76,7 @@ export function takeBatch(
 }
 
 /**
- * Packs a batch into entries that take about a time slice each to apply, since neither reads nor results are
+ * Packs a batch into entries that take about `timeSliceMs` each to apply, since neither reads nor results are
  * served within an entry. Internal operations stay apart, because some of them are applied outside a
  * transaction.
  */

@@ -7,6 +7,7 @@ import { type Link, LinkedList } from '../../base/linked-list.ts'
  *
  * - `internal`: an operation of the node itself, which precedes all other proposals.
  * - `high`: a command with `priority: 'high'`, which precedes the other commands.
+ * - `normal`: a command that belongs in no other lane.
  * - `patient`: the timeout is longer than the node's default. These commands take turns with the `normal`
  *   commands, which would otherwise be refused for as long as a large import is waiting.
  */
@@ -16,7 +17,7 @@ export interface Queued {
   /** Only the queue sets this field. Initially `null`. */
   queueLink: Link<this> | null
   readonly lane: Lane
-  /** The proposal's size in small commands (`proposal-window.ts`). */
+  /** The proposal's size, in units of one small command (`proposal-window.ts`). */
   readonly work: number
 }
 
@@ -29,7 +30,9 @@ export class ProposalQueue<Item extends Queued> {
   }
   readonly #work: Record<Lane, number> = { internal: 0, high: 0, normal: 0, patient: 0 }
   #size = 0
-  /** The lane of the last deleted item, except `high`. Decides whether `normal` or `patient` is next. */
+  /**
+   * The lane of the last deleted item that was not `high`. If it is `normal`, `patient` has the next turn.
+   */
   #lastLane: Lane = 'internal'
 
   get size(): number {
@@ -60,7 +63,8 @@ export class ProposalQueue<Item extends Queued> {
 
   /**
    * Visits the items in order until `visitor` returns false. In the `high` lane, false skips only the rest of
-   * that lane. The visitor may delete the items.
+   * that lane, because the lane has its own limit and the other lanes may still have room. The visitor may
+   * delete the items.
    */
   visit(visitor: (item: Item) => boolean): void {
     const { internal, high, normal, patient } = this.#items

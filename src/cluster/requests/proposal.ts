@@ -31,10 +31,13 @@
  * ```
  *
  * (*) If the entry's index is not known yet, this transition waits until the leader reports an index within
- * the snapshot, or until an entry of a later term is applied. It then replaces the row for that event.
+ * the snapshot, or until an entry of a later term is applied. In the second case, this row applies instead of
+ * the row "an entry of a later term is applied".
  *
- * The leader leaves a proposal out if it accepts only a part of the batch. An effect is stale if the leader
- * computed it from another state than the state at its entry. Every node skips such an effect.
+ * The leader leaves a proposal out if it accepts only a part of the batch. For some commands, the leader runs
+ * the command and appends its result, the effect. It reports `too-slow` if that run exceeds the time limit.
+ * An effect is stale if it was computed from a state other than the state at its entry. Every node skips such
+ * an effect.
  *
  * "Failed" tells the caller that the command had no effect, and "unknown" is an `OutcomeUnknownError`. A
  * proposal that is in doubt (`isInDoubt`) stays in doubt, and ends as unknown wherever it would have failed.
@@ -112,8 +115,8 @@ export interface Proposal extends Waiter, Queued {
 }
 
 /**
- * Changes the state of a proposal. The assertion concerns only this process's own requests, so replaying the
- * log cannot violate it.
+ * Changes the state of a proposal. An invalid transition throws. The error cannot recur when a restart
+ * replays the log, because proposals exist only in the memory of this process.
  */
 export function moveTo(proposal: Proposal, next: ProposalState, submission: Submission | null = null): void {
   const allowed: readonly ProposalState[] = nextStates[proposal.state]

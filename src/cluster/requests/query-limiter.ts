@@ -5,8 +5,8 @@
  * 1. Load shedding refuses a query that cannot complete in time (`load-shedder.ts`).
  * 2. A window limits the asynchronous queries that run at once (`window.ts`), since entries are applied only
  *    after all running queries have ended.
- * 3. Queries yield to the writer, which stands for the entries or the snapshot that wait to be applied. If
- *    new queries kept overlapping with running queries, the writer would wait forever.
+ * 3. Queries yield to the writer, as in a readers-writer lock. The writer is the code that applies entries
+ *    and snapshots. If new queries kept overlapping with running queries, the writer would wait forever.
  */
 
 import type { RefusedError } from '../../common/api/errors.ts'
@@ -15,7 +15,7 @@ import type { Config } from '../runtime/config.ts'
 import { LoadShedder } from './load-shedder.ts'
 import { Window } from './window.ts'
 
-/** The asynchronous queries that may run at once however long they take. */
+/** This many asynchronous queries may always run at once, however long they take. */
 const minRunningQueries = 32
 
 export class QueryLimiter {
@@ -78,9 +78,10 @@ export class QueryLimiter {
   }
 
   /**
-   * Starts or ends the yielding. New queries wait until the running queries have ended, and then for as long
-   * as those queries have delayed the writer. If the writer got a single batch per turn, a flood of slow
-   * queries would leave the writes a tenth of the time.
+   * Starts or ends the yielding. New queries wait until the running queries have ended. The writer then has a
+   * turn that lasts as long as those queries have delayed it, up to half of `maxBacklogMs`, or until it has
+   * nothing left to apply. With a turn of only one batch, slow queries would take most of the time.
+   * @param isWaiting - whether entries or a snapshot are waiting to be applied
    */
   observeWriter(isWaiting: boolean, hasRunningQueries: boolean): void {
     const { clock, limits } = this.#options

@@ -12,12 +12,12 @@
 
 import type { Config } from '../runtime/config.ts'
 
-/** The work in progress is at most this multiple of an amount that has recently completed in time. */
+/** The window's size is at most this multiple of an amount that has recently completed in time. */
 const maxGrowth = 4
 /**
- * Replaces `maxGrowth` once the target has been exceeded, like TCP's congestion avoidance. A slow follower
- * accepts a batch at once whenever it has caught up. After a few such rounds, fast growth would again hand
- * that follower many times the work that fits in the target delay.
+ * Replaces `maxGrowth` once the target has been exceeded, like TCP's congestion avoidance. A low latency can
+ * then be misleading: a slow follower responds quickly whenever it has just caught up. With `maxGrowth`, a
+ * few such measurements would again allow far more work than that follower completes within the target delay.
  */
 const congestedGrowth = 1.5
 /**
@@ -57,9 +57,9 @@ export class Window {
   /**
    * Records that some work took `latencyMs`, and that `usedAtStart` was in progress when it started.
    *
-   * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next
-   * commands were a thousand times slower, the log would hold many minutes of work that cannot be withdrawn.
-   * The window therefore grows only as far as it is used, and has a maximum.
+   * The cost of work is known only afterwards. If the window grew to hold a second's worth of cheap commands,
+   * and the next commands were a thousand times slower, the log would hold many minutes of work that cannot
+   * be withdrawn. The window therefore grows only as far as it is used, and has a maximum.
    */
   record(usedAtStart: number, latencyMs: number): void {
     const { clock, limits } = this.#options

@@ -13,14 +13,15 @@
  *
  * These are the rules:
  *
- * 1. Initial members exchange their storage ids and their `bootstrap` option in hellos. An initial member
- * starts when it knows all of them, and all agree. The cluster id is derived from the storage ids.
+ * 1. Initial members exchange their storage ids and their `bootstrap` option in handshake messages, called
+ *    hellos. An initial member starts when it has this information from all of them, and all agree. The
+ *    cluster id is derived from the storage ids.
  * 2. Every message and request carries a fingerprint of the identity. A different fingerprint causes an
- * exchange of hellos instead of delivery.
+ *    exchange of hellos instead of delivery.
  * 3. A member that is added later is admitted by a log entry with its storage id, and then adopts the
- * identity. It is a learner at that point, so the entry can commit without it.
- * 4. An empty node does not take part under an id for which a peer knows another storage id. A named node
- * takes a new id, and any other stops.
+ *    identity. It is a learner at that point, so the entry can commit without it.
+ * 4. A node with an empty storage does not take part under a node id for which a peer knows another storage
+ *    id. If the node is configured by `name`, it takes a new node id. If it is configured by `id`, it stops.
  * 5. Recovery writes a new identity.
  */
 
@@ -50,11 +51,14 @@ export interface Cluster {
   readonly initialMembers: readonly InitialMemberRecord[]
   /** The checksum of the initial members' initial state, or `null` if there is only one initial member. */
   readonly initialState: string | null
-  /** The stored version (`common/api/version-range.ts`). The default is 1. */
+  /**
+   * The application version that the data requires (`storedVersion` in `common/api/version-range.ts`). The
+   * default is 1.
+   */
   readonly version?: number | undefined
   /**
-   * The format level that the initial members share, or a higher level that cannot be rolled back. The
-   * default is 1.
+   * The version of quorate's replicated formats: the level that the initial members share, or a higher level
+   * that cannot be rolled back. The default is 1.
    */
   readonly formatLevel?: number | undefined
   /** The declared number of voters at bootstrap. The membership has the current number. */
@@ -70,6 +74,7 @@ export function newCluster(
   return { id: digest(0, initialMembers), initialMembers, initialState, ...version, voterCount }
 }
 
+/** Returns the id as 13 hexadecimal digits, which hold its 52 bits. */
 export function formatClusterId({ id }: Cluster): string {
   return id.toString(16).padStart(13, '0')
 }
@@ -101,8 +106,9 @@ export function describeDifference(ours: Cluster, theirs: Cluster): string | nul
   const haveSameNames = haveSameMembers(ours.initialMembers, theirs.initialMembers)
   const replaced = ours.initialMembers.find(({ id, storageId }) => {
     const other = initialMemberOf(theirs, id)
-    // If the names are equal but the ids are not, this member was replaced by a node of the same name. That
-    // happens, for example, if a member was recovered, replaced and recovered again.
+    // If both records list the same names and addresses but `theirs` lacks this id, the member was replaced
+    // by a node of the same name. That happens, for example, if a member was recovered, replaced and
+    // recovered again.
     return other === undefined ? haveSameNames : other.storageId !== storageId
   })
   if (replaced !== undefined) return `the storage of node ${replaced.id} was wiped or recovered`
@@ -110,6 +116,7 @@ export function describeDifference(ours: Cluster, theirs: Cluster): string | nul
   return `their initial members are ${formatInitialMembers(theirs.initialMembers)} and ${formatInitialMembers(ours.initialMembers)}`
 }
 
+/** Compares names and addresses. The id counts only for a member without a name. */
 export function haveSameMembers(a: readonly InitialMember[], b: readonly InitialMember[]): boolean {
   return formatInitialMembers(a) === formatInitialMembers(b)
 }

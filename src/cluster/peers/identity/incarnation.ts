@@ -53,13 +53,15 @@ export interface IncarnationReport {
  * Otherwise the storage is a copy.
  *
  * An incarnation and its progress are durable before any peer sees them. A storage therefore includes its
- * whole past, and a delayed message cannot make it look like a copy. Conversely, no write or restart lets a
- * copy pass, for as long as its lineage reaches back to the generation of `seen`.
+ * whole past, and a delayed message cannot make it look like a copy. Conversely, a copy that lacks this data
+ * cannot gain a result of `true` by writing or restarting, as long as its lineage reaches back to the
+ * generation of `seen`.
  */
 export function includes(lineage: Lineage, seen: Incarnation): boolean {
   // The incarnation of the same generation, or the oldest one if the lineage no longer reaches back that far.
   const own = lineage.findLast(({ generation }) => generation >= seen.generation)
   if (own === undefined || own.progress < seen.progress) return false
+  // The tokens can be compared only if the lineage still has the generation of `seen`.
   return own.generation > seen.generation || own.token === seen.token
 }
 

@@ -74,6 +74,7 @@ export class Revocations {
       for (const entry of page) {
         if (entry.type === 'EntryNormal') continue
         this.add(revokedBy(entry))
+        // A change that mentions this node is at least as recent as the node's addition.
         const changes = entry.change !== null && 'changes' in entry.change ? entry.change.changes : []
         this.#areKnown ||= changes.some(({ nodeId }) => nodeId === id)
       }
