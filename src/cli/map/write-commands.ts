@@ -3,7 +3,7 @@
 import { type Commands, connectionOptions, type Invocation } from '../command.ts'
 import { CommandError, usageError } from '../errors.ts'
 import { formatDuration, plural, printable, type Terminal } from '../terminal.ts'
-import { describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
+import { describeKept, describeTakeover, partialError, type Target, toDeletion, write } from './changes.ts'
 import { decodeFile, describeFile, reading, readInput } from './input.ts'
 import { integerOption, valueTypeOption } from './options.ts'
 import { parseJson } from './parse-json.ts'
@@ -73,8 +73,9 @@ export const mapWriteCommands: Commands = {
         ? confirmPrefix(map, invocation)
         : confirmKey(map, key, invocation))
       const changes = keys.map(toDeletion)
-      const writer = { map, terminal: invocation.terminal, task: 'deletion', mayReplace: true } as const
-      const { changed, kept } = await write(writer, 'delete', changes)
+      const writer = { map, terminal: invocation.terminal, mayReplace: true }
+      const { changed, kept, doneCount, error } = await write(writer, 'delete', changes)
+      if (error !== null) throw doneCount > 0 ? partialError('deletion', error) : error
       return {
         json: { deleted: changed, kept },
         lines: [
