@@ -1,4 +1,7 @@
-/** Decodes an operator's call of a machine, and describes it for the log. Neither reveals a value. */
+/**
+ * Decodes an operator's call of a machine, and describes it for the log. Values may be secret, so neither the
+ * error for a malformed call nor the description includes one.
+ */
 
 import { argumentError } from '../../base/errors.ts'
 import { parseValue } from '../../common/encoding/codecs.ts'
@@ -17,7 +20,10 @@ export function decodeCall(encoded: Encoded): readonly unknown[] {
   throw argumentError('Expected an encoded array as the call of a machine', '', undefined)
 }
 
-/** Of the arguments, only the first is shown: a key, the name of a lock or a job, or the keys of a batch. */
+/**
+ * Describes a call by its first argument only. That is a key, the name of a lock or a job, or a batch. A
+ * batch of one item is shown as its key, and a larger one as its number of items.
+ */
 export function describeCall([machine, method, first]: readonly unknown[]): string {
   const items: readonly unknown[] = Array.isArray(first) ? first : []
   const key = items.length === 1 ? (Object(items[0]) as { readonly key?: unknown }).key : first

@@ -1,7 +1,8 @@
 /**
- * The requests of the `quorate-raft` command, and their responses. Both are JSON without an id or a status,
- * and a request may have an attachment (common/encoding/encoded.ts). A request may have `maxCommandBytes`
- * plus 4 KiB, and a response 64 MiB.
+ * The requests of the `quorate-raft` command, and their responses. Both are JSON, without a request id or a
+ * status code. A request may also have an attachment, which is bytes that follow the JSON
+ * (common/encoding/encoded.ts). A request is limited to `maxCommandBytes` plus 4 KiB, and a response to 64
+ * MiB.
  */
 
 import type { ClusterStatus } from '../../cluster/operations/cluster-status.ts'
@@ -19,18 +20,18 @@ import type { MachineStatus } from '../../machines/replica/status.ts'
  * {@link MemberView}.
  */
 export interface LocalFacts extends NodeFacts {
-  /** The member's option of this name, in sorted order. Absent if the member restricts no client. */
+  /** The member's option `permissions`, in sorted order. Absent if the member restricts no client. */
   readonly permissions?: object | undefined
   /** Whether the member has the option `storage`, so that no subcommand can open its log. */
   readonly hasOwnStorage?: boolean
-  /** Whether a transport replaces TCP, so that the members' addresses are no endpoints. */
+  /** Whether a transport replaces TCP, so that the members' addresses are not TCP endpoints. */
   readonly hasOwnTransport?: boolean
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }
 
 /**
- * What one member believes.
+ * The result of `status`: one member's view of itself and its cluster.
  *
  * A field that is added later must be optional, here and in every type that the view includes. The command is
  * in the same package as the member, so during a rolling upgrade, the command on an upgraded host receives
@@ -64,7 +65,7 @@ interface MachineRequest {
 interface OperationRequest {
   /**
    * The name of the machine, the name of an operation (machines/api/operation.ts) and the arguments, as an
-   * encoded array. It follows the JSON, because base64 would make a value too large for a request.
+   * encoded array. It is not part of the JSON, because base64 would make a value too large for a request.
    */
   attachment: Uint8Array
 }
@@ -99,7 +100,7 @@ export type AdminRequest<Type extends AdminType> = AdminRequests[Type]['args'] &
   readonly timeoutMs?: number | undefined
 }
 
-/** An error of the public API, without its advice, which is meant for code. */
+/** An error of the public API, without its advice, which addresses programmers and not operators. */
 export interface AdminFailure {
   readonly code: string
   readonly reason?: string | undefined

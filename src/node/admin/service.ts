@@ -1,5 +1,5 @@
 /**
- * Serves the `quorate-raft` command. Each request is one call of the public API, which also validates the
+ * Serves the `quorate-raft` command. Most requests call the member's public API, which also validates their
  * arguments.
  */
 
@@ -33,13 +33,15 @@ type Node = RaftNode<never, unknown, never, unknown>
 const requestOverhead = 4096
 /** A watch holds its connection for days, so some connections are left for `status` and for changes. */
 const maxOpenReads = maxAdminConnections - 4
+const maxReportedJobs = 100
 
 type Handlers = {
   readonly [Type in AdminType]: {
     /**
-     * A `query` is not logged. A `read` returns a part of the application's data: it is authorized like a
-     * `download`, but logged as `info`, because one `quorate-raft` command may send many reads. A read-only
-     * member refuses a `change`.
+     * - `query` describes the member, and is not logged.
+     * - `read` returns application data. It is logged as `info`, since a command may send many.
+     * - `download` returns a backup.
+     * - `change` is refused by a read-only member.
      */
     readonly kind: 'query' | 'read' | 'download' | 'change'
     /** Returns what the log shows of the arguments. The default is all of them. */
@@ -66,7 +68,7 @@ const handlers: Handlers = {
         stateMismatches,
         snapshotFailures,
         clients,
-        failingJobs: jobs.filter(({ problem }) => problem !== null).slice(0, 100),
+        failingJobs: jobs.filter(({ problem }) => problem !== null).slice(0, maxReportedJobs),
         machines: machines.statuses(),
       }
     },
@@ -189,7 +191,8 @@ export class AdminService {
     try {
       const { type, timeoutMs, ...args } = parse(request)
       const handler: Handlers[AdminType] = handlers[type]
-      // The time makes each message distinct. The log would otherwise omit a repeated action.
+      // `action` includes the time, because the log would otherwise omit a repeated message. The compiler
+      // cannot match `args` with `handler`, hence the casts.
       if (handler.kind !== 'query') {
         const subject = handler.describe?.(args as never) ?? JSON.stringify(args)
         action = `${type} ${subject} from ${caller} at ${new Date().toISOString()}`
@@ -213,7 +216,7 @@ export class AdminService {
       await authorize(node, names, accessOf(handler.kind, args), options)
       if (type === 'readMachine') this.#admitRead(call)
 
-      // The default logger omits `info`.
+      // Changes and downloads must be visible with the default logger, which omits `info`.
       if (action !== null)
         this.#log(handler.kind === 'read' ? 'info' : 'warn', `admin request: ${action}`, { type, caller })
       const machines = accessMachines(member, node.config.stateMachine)
@@ -224,14 +227,17 @@ export class AdminService {
     } catch (err) {
       const message = withoutFix(err)
       if (action !== null) this.#log('warn', `admin request failed: ${action}: ${message}`, { caller, err })
-      // Any other error comes from the state machine's `snapshot`.
+      // An error that is not a `RaftError` comes from the state machine's `snapshot`.
       const code = isRaftError(err) ? err.code : 'ERR_STATE_MACHINE'
       const reason = isRaftError(err) && 'reason' in err ? String(err.reason) : undefined
       return { error: { code, reason, message } }
     }
   }
 
-  /** A read counts until its connection closes, because a paused reader holds that beyond the response. */
+  /**
+   * Counts a read toward `maxOpenReads` until its connection closes, which aborts `signal`. A paused reader
+   * keeps the connection open even after the response is sent.
+   */
   #admitRead({ signal }: AdminCall): void {
     signal.throwIfAborted()
     if (this.#openReads >= maxOpenReads)

@@ -3,8 +3,10 @@
  *
  * - A **registration** ties a key to a process, which gives it an id. It is the **owner** of that key.
  * - A **lease** groups the registrations that one process makes with one `ttlMs`, so a renewal costs the same
- *   for any number of keys. It **expires** after `ttlMs` of leader time (data/expiry.ts) without a
- *   renewal, and is **revoked** when its process stops.
+ *   for any number of keys. It **expires** after `ttlMs` of leader time without a renewal, and is
+ *   **revoked** when its process stops.
+ * - **Leader time** passes only while the cluster has a leader, so an outage expires no lease. A periodic
+ *   timer, the **tick**, records it (data/expiry.ts).
  * - A **takeover** is a later write or deletion of the key. The registration then remains without a key, so
  *   that its process can learn of the takeover.
  *
@@ -19,7 +21,7 @@
  * Ptick      the next tick of the leader time
  * ```
  *
- * Functions that delete a key are given `erase` of table.ts, which depends on this file.
+ * Functions that delete a key take `erase` of table.ts as an argument, to avoid a circular import.
  */
 
 import type { BuiltInContext } from '../../api/built-in.ts'
@@ -63,7 +65,7 @@ const maxCharactersPerRemoval = 4096
 /** A revoked lease must outlast the calls of its stopping process, however short its `ttlMs` is. */
 const minRevokedMs = 10_000
 
-/** Release 1.0.0-rc.1 did not escape keys, so the prefix has random digits that none of them has. */
+/** Release 1.0.0-rc.1 stored keys as timer names without escaping. The random digits prevent a collision. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
 
@@ -71,7 +73,7 @@ export function createLeaseState(): LeaseState {
   return { leases: table(), registrations: table(), owners: table(), tick: null }
 }
 
-/** Returns a name such as `00010000.<id>`. The padded `ttlMs` makes the shortest lease the first row. */
+/** Returns a lease's name, such as `00010000.<id>`. The padded `ttlMs` sorts the shortest lease first. */
 export function leaseName(ttlMs: number, id: string): string {
   return `${String(Math.ceil(ttlMs)).padStart(8, '0')}.${id}`
 }
@@ -97,7 +99,7 @@ function idOf(registration: string): number {
   return Number(registration.slice(registration.indexOf(' ') + 1))
 }
 
-/** Returns the timer of a key's time to live. Any string is a valid key, so the prefix is escaped. */
+/** Returns the name of the timer for a key's time to live. A key that has the prefix gets a second one. */
 export function timerOf(key: string): string {
   return key.startsWith(timerPrefix) ? timerPrefix + key : key
 }
@@ -141,10 +143,10 @@ export function renewLease(context: Context, name: string): number | null {
 }
 
 /**
- * Removes the first registrations of a lease, and returns whether others remain. The timer of the lease
- * removes those, even if the process is gone by then. Each key stays visible until its event, so that `list`
- * agrees with a watcher. The lease itself is kept for a while, so that it refuses the registrations that are
- * still in flight.
+ * Revokes a lease, removes one batch of its registrations, and returns whether others remain. The timer of
+ * the lease removes those, even if the process is gone by then. Each key stays visible until its event, so
+ * that `list` agrees with a watcher. The lease itself is kept for a while, to refuse registrations still in
+ * flight.
  */
 export function revokeLease(context: Context, name: string, erase: (key: string) => void): boolean {
   ensureLease(context, name).isRevoked = true
@@ -181,9 +183,12 @@ export function removeRegistration(
   if (lease.isRevoked !== true && !hasRegistrations(state, name)) deleteLease(context, name)
 }
 
-/** Removes as many registrations of a lease as surely fit into an effect, and at least one. */
+/**
+ * Removes as many registrations as surely fit into one effect (a handler's replicated writes and events), and
+ * at least one.
+ */
 function removeFirstRegistrations(context: Context, name: string, erase: (key: string) => void): void {
-  // The effect has each key four times, and escaping can make a key seven times as long.
+  // The effect has each key four times, and escaping can make a key seven times as long: 32 covers 4 * 7.
   let room = Math.min(maxCharactersPerRemoval, context.maxEffectBytes / 32)
   const ids: number[] = []
   for (const [registration, key] of context.state.registrations.entries({ prefix: registrationName(name) })) {
@@ -194,7 +199,7 @@ function removeFirstRegistrations(context: Context, name: string, erase: (key: s
   for (const id of ids) removeRegistration(context, name, id, erase)
 }
 
-/** Handles any timer of a map. The table above lists their names. */
+/** Handles any timer of a map. The file's header lists their names. */
 export function onMapTimer(context: Context, timer: string, erase: Erase): void {
   if (!timer.startsWith(timerPrefix)) return erase(timer, 'expire')
   if (timer === tickTimer) return tick(context)

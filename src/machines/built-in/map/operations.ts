@@ -1,4 +1,7 @@
-/** The operations of a map, which `quorate-raft map` calls. Values in their arguments are packed. */
+/**
+ * The operations that `quorate-raft map` calls. Each runs on one member, and combines the map's commands and
+ * queries (api/operation.ts). Arguments have packed values, and scans have stored ones (values.ts).
+ */
 
 import { type Encoded, isSameEncoding } from '../../../common/encoding/encoded.ts'
 import type { OperationContext, RetainedEvent } from '../../api/operation.ts'
@@ -9,7 +12,7 @@ import { matches, toStored, validateValue } from './values.ts'
 
 type Context = OperationContext<MapClient<unknown>, DescribeContext & { readonly position: string }>
 
-/** The value is in its stored form, or is `undefined` if only the keys were selected. */
+/** An item of `scan`. Its value is `undefined` if only the keys were selected. */
 export type ScannedKey = { readonly key: string } & KeyDescription<Encoded | undefined>
 
 export interface KeyChange {
@@ -70,8 +73,9 @@ const maxPageBytes = 2 ** 18
 const positionIntervalMs = 1000
 
 /**
- * The query makes the state linearizable, and fails if this member must not serve it. Its range is empty,
- * because a query that meets an overdue key needs a command, and an export must work while commands fail.
+ * Returns a fixed view of the latest state. The `list` before the capture makes the view linearizable, and
+ * fails if this member must not serve reads. The range is empty, because a query that meets an expired key
+ * waits for a command, and an export must work while commands fail.
  */
 async function captureLatest({ call, capture }: Context): Promise<ReturnType<Context['capture']>> {
   await call('list', { before: '' })
@@ -115,39 +119,43 @@ export function scanState(
 }
 
 /**
- * Yields the reach of the history, and then the selected changes in pages, oldest first. They keep their
+ * Yields a {@link HistoryReach}, and then the selected changes in pages, oldest first. The changes keep their
  * stored form, so that the member decodes no value.
  * @param limit - selects only this many of the latest changes
  */
 async function* history(
   context: Context,
-  text: string,
+  keyOrPrefix: string,
   selects: 'key' | 'prefix',
   limit: number | undefined,
 ): AsyncGenerator<HistoryReach | RetainedEvent[]> {
   await captureLatest(context)
-  const { first, firstCompleteRevision } = context.history
+  const { first: firstSequenceNumber, firstCompleteRevision } = context.history
   const events = context.history.retained()
   const selected: RetainedEvent[] = []
   for (const [i, event] of events.entries()) {
-    if (selects === 'key' ? event.key === text : event.key.startsWith(text)) selected.push(event)
+    if (selects === 'key' ? event.key === keyOrPrefix : event.key.startsWith(keyOrPrefix))
+      selected.push(event)
     if (i % maxPageItems === 0) await context.pause()
   }
-  // If even the latest revision is incomplete, the history reaches back only to the one after it.
+  // The oldest revisions may have lost some events. If even the latest has, `oldest` names the next revision.
   const start = events.find(({ revision }) => revision >= firstCompleteRevision) ?? events.at(-1)
   const oldest =
     start === undefined
       ? null
       : { timestamp: start.timestamp, revision: Math.max(start.revision, firstCompleteRevision) }
   const omitted = Math.max(0, selected.length - (limit ?? Infinity))
-  yield { isComplete: first === 1, oldest, omitted }
+  yield { isComplete: firstSequenceNumber === 1, oldest, omitted }
   yield* toPages(selected.slice(omitted), ({ key, data, row = '' }) => key.length + data.length + row.length)
 }
 
-/** Also yields the position at intervals, so that a watch of a quiet key can continue on another member. */
+/**
+ * Yields the selected changes. Also yields the position at intervals, so that the watch of a key that rarely
+ * changes can continue on another member.
+ */
 async function* watch(
   context: Context,
-  text: string,
+  keyOrPrefix: string,
   selects: 'key' | 'prefix',
   after: string | undefined,
 ): AsyncGenerator<WatchStep> {
@@ -155,8 +163,9 @@ async function* watch(
   let position = after ?? (await captureLatest(context)).position
   for (;;) {
     yield { position }
-    const stream = client.watch({ [selects]: text, after: position, signal, failIfStale: true })
-    // A stream yields nothing for other keys, so it is ended at intervals, and replaced from its position.
+    const stream = client.watch({ [selects]: keyOrPrefix, after: position, signal, failIfStale: true })
+    // A stream advances past other keys without yielding, so a timer ends it, and the next one starts from
+    // its position. The compiler does not see the timer's assignment, hence the cast.
     let isInterrupted = false as boolean
     const cancel = clock.setTimer(positionIntervalMs, () => {
       isInterrupted = true
@@ -173,7 +182,7 @@ async function* watch(
 }
 
 /**
- * Yields whether the key was set. It is not if it has another revision, or would be taken over unasked.
+ * Yields whether the key was set: false if it has another revision, or is registered without `takesOver`.
  * @param expectedRevision - 0 requires the key to be missing
  */
 async function* set(
@@ -194,14 +203,15 @@ async function* write(
   changes: readonly KeyChange[],
   mayReplace: boolean,
 ): AsyncGenerator<WriteResult> {
-  // The command fails if a key is created or registered after the capture. The next attempt sees that.
+  // An explicit `undefined` requires each key to be missing. If `commit` fails because a key was created or
+  // registered after the capture, the loop captures again.
   const condition = mayReplace ? {} : { expectedRevision: undefined }
   for (;;) {
     const captured = await captureLatest(context)
     const needed: KeyChange[] = []
     const kept: string[] = []
     for (const change of changes) {
-      // The stored values may be far larger than the batch with which they are compared.
+      // Even a small batch must yield to the event loop, because the stored values may be large.
       await context.pause()
       const action = chooseAction(change, describeKey(captured, change.key), mayReplace)
       if (action === 'write') needed.push(change)
@@ -213,7 +223,10 @@ async function* write(
   }
 }
 
-/** The rule of an import and a deletion. `map import --dry-run` applies it to the result of a scan. */
+/**
+ * Decides one change of an import or a deletion: `write` makes it, `keep` means that it is not allowed, and
+ * `none` that it is not needed. `map import --dry-run` also calls this, with the result of a scan.
+ */
 export function chooseAction(
   { value, ttlMs, takesOver = false }: KeyChange,
   current: KeyDescription<Encoded> | undefined,
@@ -229,8 +242,8 @@ export function chooseAction(
 }
 
 /**
- * Returns whether the changes were made. A condition on each key's revision would notice a registration too,
- * but would never hold for a key that the application writes constantly.
+ * Returns whether the changes were made. The command itself checks for registered keys. A condition on each
+ * key's revision would detect them too, but would never hold for a key that is written constantly.
  */
 async function commit({ call }: Context, changes: readonly KeyChange[], condition: object): Promise<boolean> {
   const updates = changes.map((change) => ({ ...toUpdate(change), ...condition }))

@@ -1,4 +1,7 @@
-/** Checks the arguments of a map's commands and queries. A **problem** is the message for an invalid one. */
+/**
+ * Checks the arguments of a map's commands and queries. A check either throws an `OptionsError`, or returns a
+ * **problem**, which is the message for an invalid argument.
+ */
 
 import type { SchemaResult, StandardSchema } from '../../api/schema.ts'
 import { assertSelector } from '../../data/table.ts'
@@ -14,7 +17,8 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   const setOptions = schema<SetOptions>('options', checkSetOptions)
   // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
-  // The map's own client never sends these options, but a caller with another definition of the map can.
+  // `delete` and `increment` must not ignore options either. client.ts never passes them any, but a caller
+  // with another definition of the map can.
   const noCondition = schema('no options; for a condition, call update()', (value) => !isOptions(value))
   const noTtl = schema('no options; for `ttlMs`, call incrementWithTtl()', (value) => !isOptions(value))
   const updates = { '~standard': { validate: validateUpdates } }
@@ -100,8 +104,9 @@ function validateUpdates(input: unknown): SchemaResult<unknown> {
 }
 
 /**
- * Returns a problem if the update conflicts with an earlier write of its key, or `null`. All conditions see
- * the old values, so a transfer from an account to itself would create money.
+ * Returns a problem if the update conflicts with an earlier write of its key, or `null`. A second write would
+ * silently replace the first, so a transfer from an account to itself would keep the credit and lose the
+ * debit.
  */
 function findConflict(earlier: object | undefined, update: object): string | null {
   if (earlier === undefined || !isWrite(update) || (isDeletion(earlier) && isDeletion(update))) return null

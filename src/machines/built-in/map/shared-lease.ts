@@ -1,7 +1,9 @@
 /**
- * The process's part of a lease of registered keys. leases.ts is the replicated part. A **claim** is one
- * of the cluster's registrations as this process knows it, which the command `register` creates, and the
- * command `unregister` **releases**. registration.ts decides which claims the process has.
+ * Renews the keys that this process has registered in a map. All keys with the same `ttlMs` share one
+ * **lease**, which a single command renews. leases.ts is the replicated part.
+ *
+ * A **claim** is this process's side of one registration in the cluster. The command `register` sends it, and
+ * the command `unregister` **releases** it. registration.ts decides which claims the process has.
  *
  * The cluster may deviate from those claims: a key expires while the process is cut off, or a claim is
  * applied although its call has failed. A renewal reveals that the cluster's registrations have changed, and
@@ -29,7 +31,7 @@ export interface LeaseCalls {
   ) => Promise<boolean>
   /** Returns the revision of the last change to the lease's registrations, or `null` if it has expired. */
   readonly renew: (lease: string) => Promise<number | null>
-  /** Deletes the keys of the lease, and refuses later claims. Returns whether a removal is still due. */
+  /** Deletes the keys of the lease, and refuses later claims. Returns whether registrations remain. */
   readonly revoke: (lease: string) => Promise<boolean>
   /** Removes a registration, and deletes its key unless the key was taken over. */
   readonly unregister: (lease: string, id: number) => Promise<void>
@@ -64,6 +66,7 @@ interface Entry extends ClaimListener {
   sent: Promise<unknown>
 }
 
+/** How many lost claims `#reconcile` reports at a time. */
 const maxConcurrentRestores = 250
 
 /**
@@ -86,7 +89,9 @@ export class SharedLease {
   readonly #renewal: Renewal
   readonly #entries = new Map<number, Entry>()
   #nextId = 1
-  /** The result of `renew` that caused the last successful `#reconcile`. The same result needs no other. */
+  /**
+   * The result of `renew` at the last successful `#reconcile`. While it stays the same, nothing has changed.
+   */
   #reconciledRevision: number | null = null
   #isReconciling = false
   #revocation: Promise<void> | undefined
@@ -95,6 +100,7 @@ export class SharedLease {
     this.#calls = calls
     this.#context = context
     this.#name = leaseName(ttlMs, randomId(context))
+    // A lease that is not exclusive keeps renewing through outages.
     const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
     this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
 
@@ -136,8 +142,9 @@ export class SharedLease {
   }
 
   /**
-   * Ends all claims. The high priority lets the command pass queued claims and releases. Once it is
-   * applied, the cluster removes the keys by itself; it is repeated so that the stop waits for that.
+   * Ends all claims by revoking the lease. The high priority lets the command overtake queued claims and
+   * releases. After one `revoke`, the cluster removes the remaining keys by itself. The command is repeated
+   * only so that the stop waits until they are gone.
    */
   #revoke(): Promise<void> {
     if (this.#revocation !== undefined) return this.#revocation

@@ -1,8 +1,9 @@
 /**
- * The refusal of a list that has exceeded the time limit of a query.
+ * Turns the error of a `list` that has exceeded the time limit of a query into a refusal that can be retried.
  *
- * A page is bounded, but the overdue keys that it skips are not. The leader is deleting those, so a list that
- * was too slow succeeds later. A bound on the skipped keys would refuse lists that finish in time.
+ * A page has a bounded size, but may skip any number of keys that have expired and are not yet deleted. The
+ * leader is deleting those, so a later attempt succeeds. The number of skipped keys has no limit of its own,
+ * because that would also refuse lists that finish in time.
  */
 
 import { HandlerError, RefusedError } from '../../../common/api/errors.ts'

@@ -4,21 +4,23 @@
 export interface SetOptions {
   /**
    * Deletes the key after this many milliseconds, never earlier. By default, a key does not expire. A later
-   * write replaces or removes the limit. The time also passes while the cluster is down, and the age of a
-   * restored backup counts too.
+   * write replaces or removes the time to live. The time also passes while the cluster is down, and the age
+   * of a restored backup counts too.
    *
    * @remarks
    * Each crash or change of the leader can delay the deletion by up to five seconds, plus the time without a
    * leader. To keep that bound, the log gets an entry at least every five seconds while such a key exists.
    *
    * The members measure an outage with their wall clocks. Setting the clocks of a running cluster expires no
-   * key, and neither does correcting clocks that had jumped back. After the clocks have stepped back, outages
-   * of up to twice that step do not count, even days later, because they look like a correction.
+   * key, and neither does correcting clocks that had jumped back. After the clocks have jumped back, outages
+   * of up to twice that jump do not count toward the time to live, even days later, because the members
+   * cannot tell them from a correction of the clocks.
    *
    * A key that a linearizable or `lease` read has reported as missing stays missing. If such a read meets a
-   * key that should have been deleted over a second ago, it waits for a command of the leader. While commands
-   * fail, it is refused with `migrating`. A `local` read never waits. It omits the key by its member's clock,
-   * as do the later pages that `follow` reads, so after a change of leader the key can be found again.
+   * key that should have been deleted over a second ago, the read waits for the leader to commit a command.
+   * While commands fail, the read is refused with `migrating`. A `local` read never waits, and decides by its
+   * member's clock whether to omit the key, so the key can reappear after a change of leader. That also holds
+   * for the pages that `follow` reads after its first.
    *
    * With correct clocks and a steady leader, a linearizable or `lease` read returns no key that had expired
    * over two seconds before the read began, however slow commits are.
@@ -63,8 +65,8 @@ export interface MapEntry<Value> {
 /** The result of a map's `describe`. */
 export interface KeyDescription<Value> extends MapEntry<Value> {
   /**
-   * The remaining time to live in milliseconds, or `null` if the key has none, as a registered key does. It
-   * is 0 if the key is about to be removed.
+   * The remaining time to live in milliseconds, or `null` if the key has none. A registered key has none. The
+   * value is 0 if the key is about to be removed.
    */
   readonly expiresInMs: number | null
   /** Whether a process holds the key with `register`. */

@@ -30,14 +30,14 @@ const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()
 export const maxUpdates = 1000
 
 /**
- * Returns the packed form, with the type of the plain one.
+ * Returns the packed form of a plain value. The result is typed as `Value` even if it is bytes.
  * @throws UsageError if a row cannot hold the value
  */
 export function pack<Value>(value: Value): Value {
   const mayBeLarge = typeof value === 'string' ? value.length >= largeLength : isObject(value)
   if (!mayBeLarge) return value
   const encoded = encodeRow(value)
-  // A large value is never encoded as text.
+  // Only a small value is encoded as text. It is its own packed form, unless it is a byte array.
   if (typeof encoded === 'string' && !isBytes(value)) return value
   const bytes = toBytes(encoded)
   packedHere.add(bytes)
@@ -58,14 +58,14 @@ export class CallPacker {
     this.#maxBytes = maxBytes
   }
 
-  /** An unsupported value is returned as it is, so that the schema of the call reports it. */
+  /** Packs a value. An unsupported one is returned as it is, so that the schema of the call reports it. */
   pack<Value>(value: Value): Value {
     if (typeof value === 'string' || isBytes(value)) this.#assertFits(value.length)
     let packed = value
     try {
       if (!this.#hasFailed || isBytes(value)) packed = pack(value)
     } catch (error) {
-      // The member would take these bytes for an encoding.
+      // A byte array cannot be left unpacked, because the member would mistake it for an encoding.
       if (isBytes(value)) throw argumentError(withoutFix(error), 'Pass plain data', undefined)
       this.#hasFailed = true
     }
@@ -135,7 +135,7 @@ export function fromStored(encoded: Encoded): unknown {
 export function validateValue(packed: unknown): string | null {
   try {
     if (packedHere.has(packed as Uint8Array)) return null
-    // Decoding is the check for a large value. `PlainData` throws if a small one is unsupported.
+    // Both branches throw for an invalid value. The result is discarded, so it may always borrow the bytes.
     const value = isLarge(packed)
       ? parseBorrowing(packed, () => true)
       : new PlainData(unpack(packed), valueLimits.row).value
