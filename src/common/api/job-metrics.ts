@@ -1,6 +1,6 @@
 /**
- * A job of a `scheduler`, according to this node's replicated state. The counts cover the whole cluster,
- * since the job was created.
+ * A job of a `scheduler`, according to this node's replicated state. A slot is a time at which the job is
+ * due. The counts cover the whole cluster, since the job was created.
  */
 export interface JobMetrics {
   /** The name of the scheduler in the `machines` option. */
@@ -14,10 +14,10 @@ export interface JobMetrics {
    */
   readonly failed: number
   /**
-   * `failed` if the last slot that ended has failed, and otherwise `overdue` if a run should have started
-   * more than 30 seconds ago, for example because an earlier slot is still running, or no process has
-   * scheduled the job. A paused job has no problem. Neither problem affects the health of the node, so a
-   * failing job never takes a service out of its load balancer.
+   * `failed` if the last slot that ended has failed. Otherwise `overdue` if a run should have started more
+   * than 30 seconds ago, for example because an earlier slot is still running, or no process has scheduled
+   * the job. Always `null` for a paused job. Neither problem affects the health of the node, so a failing job
+   * never takes a service out of its load balancer.
    *
    * A run that hangs is reported only once another slot is overdue. Without a `timeoutMs`, a weekly job can
    * therefore hang unnoticed for a week, and a job without a further slot forever.

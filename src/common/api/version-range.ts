@@ -3,6 +3,9 @@
  * All kinds are numbers in one sequence, which starts at 1. Format levels are a separate sequence
  * (cluster/api/cluster-version.ts).
  *
+ * The column "Of" says what has the version. A release is a build of the application, and a definition is its
+ * code for a state machine or for one of the `machines`. Numbers in parentheses refer to the notes.
+ *
  * | Name               | Of         | Definition                                                          |
  * |--------------------|------------|---------------------------------------------------------------------|
  * | `supportedVersion` | Release    | The latest version that the code can run (1)                        |
@@ -46,9 +49,7 @@ export interface VersionRange {
   readonly version: number
 }
 
-/**
- * An activation passes through every lower version, so a version like 20250101 would block all members.
- */
+/** An activation takes a step for every lower version, so a date such as 20250101 would block all members. */
 const maxVersion = 10_000
 
 const numberingFix = 'Versions are consecutive, and the first migration has the number 2'

@@ -1,4 +1,4 @@
-/** Diagnostic output. */
+/** Passes a node's log messages to the application's logger, or by default to the console. */
 
 import { describeValue, InvariantError, isRaftError, OptionsError } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
@@ -46,10 +46,10 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
     const { err, ...others } = fields
     const line = `quorate: node ${node}: ${message}`
     if (logger === undefined) return console[level](line + formatError(level, err))
-    // The type of `logger` would keep its methods with two parameters.
+    // Narrowing `logger` itself would keep the two-parameter signatures of `Logger`.
     const other: object = logger
     if (isConsole(other)) return other[level](line + formatFields(others) + formatError(level, err))
-    // As a separate argument, the fields would be taken for the values of any `%s` in the message.
+    // winston would take fields in a separate argument for the values of any `%s` in the message.
     if (isWinston(other)) return other[level]({ node, ...others, message: message + formatError(level, err) })
     return logger[level]({ node, ...fields }, message)
   }
@@ -65,7 +65,7 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
   }
 }
 
-/** Also recognizes a `new Console()`. */
+/** Unlike a comparison with `console`, this also recognizes a `new Console()`. */
 function isConsole(logger: object): logger is Record<keyof Logger, (line: string) => void> {
   return 'groupCollapsed' in logger
 }
@@ -90,8 +90,7 @@ function formatFields(fields: LogFields): string {
  */
 function formatError(level: keyof Logger, error: unknown): string {
   if (!isObject(error)) return ''
-  // Iterating over a Set also visits the elements that are added meanwhile, and ends although the causes form
-  // a cycle.
+  // The loop also visits the errors that it adds. The Set ends the loop even if the causes form a cycle.
   const chain = new Set<unknown>([error])
   for (const link of chain) {
     if (link instanceof AggregateError) for (const inner of link.errors) chain.add(inner)
@@ -102,7 +101,7 @@ function formatError(level: keyof Logger, error: unknown): string {
   const errors = [...chain]
   const codes = formatCodes(errors)
   if (level === 'warn' && isOperational(error) && !errors.some(indicatesBug)) return codes
-  // Only a log message starts in the first column.
+  // The lines are indented, so that none of them can be mistaken for a new log message.
   const lines = errors.map(stackOf).join('\nCaused by: ').split('\n')
   return `${codes}\n  ${lines.map((line) => escapeControls(line)).join('\n  ')}`
 }
@@ -131,7 +130,7 @@ function stackOf(error: unknown): string {
   const { name, message, stack } = (error ?? {}) as Partial<Error>
   if (typeof stack !== 'string') return describeValue(error)
   const text = typeof message === 'string' ? message : ''
-  // Only V8 starts the stack with the message.
+  // Only V8 starts the stack with the message. The replacer is a function, so that a `$` stays literal.
   if (stack.includes(text)) return stack.replace(text, () => escapeControls(text))
   return `${name}: ${escapeControls(text)}\n${stack}`
 }

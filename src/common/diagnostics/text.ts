@@ -12,7 +12,7 @@ export function escapeControls(text: string, escape: (char: string) => string = 
   return text.replaceAll(unprintable, (char) => shortEscapes[char] ?? escape(char))
 }
 
-/** Without the flag `u`, the pattern matches each half of a surrogate pair. */
+/** JSON escapes each half of a surrogate pair separately, so the pattern omits the flag `u`. */
 function toJsonEscape(char: string): string {
   return char.replaceAll(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

@@ -2,8 +2,9 @@
  * Encoded values, and the container in which they travel. A large value is bytes, which are copied without
  * escaping or conversion. A small value is a string, which takes less memory.
  *
- * A container is the byte `ff`, and then a text and its attachments, each preceded by its length in bytes as
- * a varint. A value is bytes if it is a container, or has at least 2,048 characters.
+ * An attachment is a byte array that accompanies a text, which refers to it. A container is the byte `ff`,
+ * and then a text and its attachments, each preceded by its length in bytes as a varint. A value counts as
+ * large if it has attachments, or at least 2,048 characters (`largeLength` in `codecs.ts`).
  */
 
 import { allocateBody, withHead } from '../../base/headroom.ts'
@@ -18,8 +19,8 @@ export type Utf8 = Uint8Array & { readonly form?: 'utf8' }
 export type Container = Uint8Array & { readonly form?: 'container' }
 
 /**
- * A text with its attachments, in one of three forms. `form` exists only in the types; at run time,
- * {@link detach} tells the forms apart. Many holders may share the bytes, so nobody changes them.
+ * A text with its attachments, in one of three forms. `form` exists only in the types; at run time, {@link
+ * detach} tells the forms apart. The bytes may be shared, so they must not be changed.
  */
 export type Encoded = string | Utf8 | Container
 
@@ -35,7 +36,8 @@ const textEncoder = /* @__PURE__ */ new TextEncoder()
 /** Converts a string to UTF-8. The other forms are returned as they are. */
 export function toBytes(encoded: Encoded): Utf8 | Container {
   if (typeof encoded !== 'string') return encoded
-  // Tries the slab first, because `encodeText` allocates a buffer each time. Only ASCII text fits.
+  // Tries pooled memory first, because `encodeText` allocates a buffer each time. `bytes` has one byte for
+  // each character, so only ASCII text fits.
   const bytes = allocateBody(encoded.length, allocate)
   return textEncoder.encodeInto(encoded, bytes).read === encoded.length ? bytes : encodeText(encoded)
 }
@@ -55,12 +57,12 @@ export function isSameEncoding(a: Encoded | undefined, b: Encoded | undefined): 
   return i === a.length && i === b.length
 }
 
-/** Adds a value to `attachments` if the value is bytes. */
+/** Returns a string as it is. Appends bytes to `attachments`, and returns their index. */
 export function toReference(encoded: Encoded, attachments: Uint8Array[]): Reference {
   return typeof encoded === 'string' ? encoded : attachments.push(encoded) - 1
 }
 
-/** Copies an attachment, because a view would keep the whole container in memory. */
+/** Reverses `toReference`. It copies the attachment, because a view would keep the container in memory. */
 export function fromReference(reference: Reference, attachments: readonly Uint8Array[]): Encoded {
   return typeof reference === 'string' ? reference : (attachments[reference] as Uint8Array).slice()
 }
@@ -100,7 +102,7 @@ export function detach(encoded: Encoded): [text: string, attachments: Uint8Array
   const attachments: Uint8Array[] = []
   while (!reader.isAtEnd) {
     attachments.push(reader.bytes())
-    // Without this limit, each byte of the input could cost an object.
+    // Allows one attachment for every 8 bytes of input. Otherwise each byte could allocate an object.
     if (attachments.length > encoded.length / 8) refuse('too many attachments')
   }
   return [text, attachments]

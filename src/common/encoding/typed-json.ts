@@ -1,8 +1,11 @@
 /**
- * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair of a list of
- * marks and a JSON value. The values in the latter are counted depth-first, each container before its items.
- * A mark is two numbers: the distance from the previous marked value, and the type that the value stands for.
- * The count starts at 1, so `![[2,3,1,2],[0,"7"]]` is `[new Date(0), 7n]`.
+ * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair `[marks,
+ * json]`. In `json`, each such value has a substitute from the table below. `marks` has two numbers for each
+ * substitute: its distance from the previous substitute, and its type.
+ *
+ * Distances count the values in `json` depth-first, each container before its items, and the root is value 1.
+ * For example, `[new Date(0), 7n]` becomes `[[2,3,1,2],[0,"7"]]`: value 2 has type 3, and the value 1 further
+ * on has type 2.
  *
  * | Type | Stands for                    | JSON                                                  |
  * |------|-------------------------------|-------------------------------------------------------|
@@ -15,15 +18,14 @@
  * | 6    | An object without a prototype | An object                                             |
  * | 7, 8 | `Uint8Array`, `Buffer`        | A string in base64, or `null` for the next attachment |
  *
- * This is not a library, because a library would replace neither the validation of each value at its write
- * (ADR 0022) nor the reader of rc.1's values.
+ * A library would replace neither the validation of each written value (ADR 0022) nor `old-values.ts`.
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'
 import { refuse } from './encoded.ts'
 import { maxBigIntLength, toBuffer, valueLimits } from './plain-data.ts'
 
-/** Logs and snapshots contain the indexes, so the order must not change. */
+/** Logs and snapshots contain the indexes, so the order must not change. `bare` is type 6 in the table. */
 const types = ['undefined', 'number', 'bigint', 'Date', 'Map', 'Set', 'bare', 'Uint8Array', 'Buffer'] as const
 type Type = (typeof types)[number]
 
@@ -56,7 +58,7 @@ export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): un
     if (prototype === null) return replaceItems(mark('bare', value), convert)
     if (value instanceof Map) return replaceItems(mark('Map', [...value]), convert)
     if (value instanceof Set) return replaceItems(mark('Set', [...value]), convert)
-    // JSON writes the time of an invalid date as `null`.
+    // `PlainData` allows no other class, so this is a Date. JSON writes an invalid time as `null`.
     if (!isBytes(value)) return mark('Date', (value as Date).getTime())
     const isAttached = attachments !== null && value.length >= minAttachmentBytes
     if (isAttached) attachments.push(value)

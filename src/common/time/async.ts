@@ -12,7 +12,10 @@ export function deferred<T = void>(): Deferred<T> {
   return resolvers
 }
 
-/** Like `Promise.try`, which settles earlier on Bun and Deno, and could change the replay of a seed there. */
+/**
+ * Like `Promise.try`. The built-in settles earlier on Bun and Deno, so with it, a simulation with the same
+ * seed could run differently there.
+ */
 export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
   return new Promise((resolve) => resolve(operation()))
 }
@@ -98,8 +101,8 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null
 const abortListeners = /* @__PURE__ */ new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
- * Calls `listener` when `signal` is aborted, unless that has already happened. Returns a function that
- * removes the listener, which must not throw.
+ * Calls `listener` when `signal` is aborted, but not if it is aborted already. The listener must not throw.
+ * Returns a function that removes the listener.
  *
  * All listeners of a signal share one event listener, because an application may pass one signal to many
  * calls, and `addEventListener` takes time in proportion to the number of listeners.
@@ -108,7 +111,7 @@ export function onAbort(signal: AbortSignal | null | undefined, listener: () => 
   if (signal === undefined || signal === null || signal.aborted) return () => {}
   const listeners = abortListeners.getOrInsertComputed(signal, () => new Set())
   if (listeners.size === 0) signal.addEventListener('abort', callAbortListeners)
-  // A caller may register one function twice.
+  // The wrapper keeps two registrations of the same function apart in the Set.
   const entry = (): void => listener()
   listeners.add(entry)
   return () => {

@@ -37,17 +37,17 @@ export const ticksPerHeartbeat = 5
 /** The longest time that a node works on one backlog before it yields to the event loop. */
 export const timeSliceMs = 4
 
-/** A call of `getRandomValues` takes microseconds, whatever its size. */
-const pool = /* @__PURE__ */ new Uint32Array(256)
-let poolSize = 0
+/** Random numbers are fetched in bulk, because `getRandomValues` takes microseconds for any size. */
+const randomPool = /* @__PURE__ */ new Uint32Array(256)
+let unusedCount = 0
 
 /**
  * The default source of randomness. Unlike `Math.random`, it cannot be seeded or mocked to repeat across
  * processes.
  */
 export function systemRandom(): number {
-  if (poolSize === 0) poolSize = crypto.getRandomValues(pool).length
-  return (pool[--poolSize] as number) / 2 ** 32
+  if (unusedCount === 0) unusedCount = crypto.getRandomValues(randomPool).length
+  return (randomPool[--unusedCount] as number) / 2 ** 32
 }
 
 /** The exclusive upper bound of random ids. The sum of two ids is still a safe integer. */

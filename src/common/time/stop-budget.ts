@@ -3,7 +3,16 @@
 import { assertPositive } from '../../base/validate.ts'
 import type { Clock } from './clock.ts'
 
-/** In the order in which they run. A client has no leader tasks, no transfer and no snapshot. */
+/**
+ * The phases, in the order in which they run. A client has no leader tasks, no transfer and no snapshot.
+ *
+ * - `tasks`: Running jobs finish.
+ * - `hooks`: The stop hooks run, which release locks, for example.
+ * - `leaderTasks`: The `whileLeader` tasks end.
+ * - `transfer`: A leader transfers its leadership.
+ * - `requests`: Pending requests complete.
+ * - `snapshot`: An overdue snapshot completes.
+ */
 type StopPhase = 'tasks' | 'hooks' | 'leaderTasks' | 'transfer' | 'requests' | 'snapshot'
 
 /** Returns the milliseconds that a phase may take from now on. */
@@ -20,8 +29,8 @@ const defaultMs = { tasks: 5000, hooks: 1000, leaderTasks: 1000, transfer: 1000,
 const defaultTotalMs = Object.values(defaultMs).reduce((sum, ms) => sum + ms)
 
 /**
- * Returns the budget of a stop that begins now. Without `timeoutMs`, each phase has a timeout of its own,
- * except that the snapshot gets what the others leave, because one second is too short for a large state.
+ * Returns the budget of a stop that begins now. Without `timeoutMs`, each phase has its timeout in
+ * `defaultMs`. The snapshot instead gets the unused part of their sum, because a large state needs longer.
  * @throws OptionsError if `timeoutMs` is invalid
  */
 export function stopBudget(clock: Clock, timeoutMs: number | undefined): StopBudget {

@@ -12,7 +12,7 @@ export type Pause = () => Promise<void> | undefined
  * heartbeats.
  */
 export class TimeSlice {
-  /** `null` until the machines have a node. There is no limit until then. */
+  /** While this is `null`, there is no limit. `MachineSet` sets it late, once its node provides a clock. */
   clock: Clock | null
   #current: { readonly endsAt: number; readonly ended: Promise<void> } | null = null
 
@@ -20,12 +20,15 @@ export class TimeSlice {
     this.clock = clock
   }
 
-  /** For a task that has this slice to itself, and so need not ask again after waiting. */
+  /**
+   * Combines `isOver` and `next` for a task that is the only user of this object. No other task can use up
+   * the next slice, so the task need not call `isOver` again after waiting.
+   */
   readonly pause: Pause = () => (this.isOver() ? this.next() : undefined)
 
   /**
    * Returns whether the time slice of this turn is used up. If so, the caller must wait for
-   * {@link TimeSlice.next}, and then ask again. The first call in a turn starts the slice.
+   * {@link TimeSlice.next}, and then check again. The first call in a turn starts the slice.
    */
   isOver(): boolean {
     const { clock } = this

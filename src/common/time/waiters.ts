@@ -35,7 +35,7 @@ export interface Cancellation {
 
 /** A pending request. */
 export interface Waiter {
-  /** Belongs to {@link Waiters}. Initially `null`. */
+  /** The waiter's place in the list of {@link Waiters}, which sets it. Initially `null`. */
   waiterLink: Link<Waiter> | null
   readonly context: RequestContext
   /** Rejects the request. Must delete this waiter from its {@link Waiters}, and no other. */
@@ -58,7 +58,8 @@ export function unknownOutcomeError(what: string, cancellation: Cancellation): E
 const errorsByCancellation = new WeakMap<Cancellation, Map<string, Error>>()
 
 /**
- * One abort or stop may cancel a whole backlog, and creating an error per request would block for seconds.
+ * Returns the same error for all requests with the same cancellation and message. One abort or stop may
+ * cancel a whole backlog, and creating an error per request would block for seconds.
  */
 function sharedError(cancellation: Cancellation, problem: string, create: () => Error): Error {
   return errorsByCancellation
@@ -143,6 +144,7 @@ export class Waiters {
         expired++
         waiter.cancel({ reason: 'timeout', message: `timed out after ${Math.round(timeoutMs)} ms${suffix}` })
       } else {
+        // The scan is incomplete, so the next call must not skip it.
         this.#earliest = -Infinity
         return false
       }

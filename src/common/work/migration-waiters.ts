@@ -1,6 +1,6 @@
 /**
  * Holds the commands that were refused with `migrating`, until the migration in progress has ended. If they
- * were repeated meanwhile, thousands of them would overload the leader, and the commands of other machines
+ * were retried meanwhile, thousands of them would overload the leader, and the commands of other machines
  * would be refused.
  */
 
@@ -16,8 +16,9 @@ export class MigrationWaiters<Command> {
   #cancelTimer = (): void => {}
 
   /**
-   * @param migration - returns the machine that is being converted. It may be behind the leader, so with
-   * `null` the commands only wait for a moment
+   * @param migration - returns the name of the machine that is being migrated, or `null`. This information
+   * may lag behind the leader, so even with `null`, the commands wait for `pollMs`
+   * @param release - receives the commands once they may be retried
    */
   constructor(clock: Clock, migration: () => string | null, release: (commands: Command[]) => void) {
     this.#clock = clock

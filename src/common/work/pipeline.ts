@@ -3,8 +3,9 @@ import type { Clock } from '../time/clock.ts'
 /**
  * Overlaps the operations of a bulk transfer, so that they do not take a round trip each.
  *
- * The window starts at one operation, and grows with each one that completes quickly. A slow one resets it.
- * On a slow link, further operations would only queue up, delay other traffic and time out.
+ * The window is the number of operations that may be in flight. It starts at 1, and grows by 1 with each
+ * operation that completes within `slowMs`. A slower operation resets it to 1, because on a slow link,
+ * further operations would only queue up, delay other traffic and time out.
  */
 export class Pipeline {
   readonly #clock: Clock
@@ -25,7 +26,7 @@ export class Pipeline {
    */
   async add(operation: Promise<unknown>): Promise<void> {
     const measured = this.#measure(operation)
-    // After a failure, the next call waits for all operations, and thus throws the error.
+    // With a window of 1, the next call of `add` waits for all operations, and thus throws the error.
     measured.catch(() => (this.#window = 1))
     this.#operations.push(measured)
 

@@ -1,7 +1,8 @@
 /**
- * The work that a node or a client completes before it stops or leaves, while it still serves requests. It
- * first lets its tasks finish, such as the runs of jobs, and only then calls the hooks, because a task may
- * need a lock that a hook would give up. An early hook does not wait for the tasks.
+ * The work that a node or a client completes before it stops or leaves, while it still serves requests. A
+ * task is work in progress, such as the run of a job. A hook is a cleanup callback. A stop waits for the
+ * tasks before it calls the hooks, because a task may need a lock that a hook would release. Only early hooks
+ * are called first.
  */
 
 import { deferred, promiseTry, settlesWithin } from '../time/async.ts'
@@ -75,6 +76,7 @@ export class StopHooks {
    * waits for all of them. A further call of `run` calls no hook again.
    */
   async run(budget: StopBudget): Promise<void> {
+    // Nothing runs if no time is left, or if the node no longer serves requests.
     if (budget('hooks') === 0 || !this.#lifecycle.isServing) return
     const { clock } = this.#options
     if (!this.#isStopping) {
@@ -86,7 +88,7 @@ export class StopHooks {
     const controller = new AbortController()
     const { signal } = controller
     const uncalledHooks = this.#hookPhase === null ? [...this.#hooks] : []
-    // This is set first, because a hook may add another.
+    // `#hookPhase` is set before the hooks run, so that `add` calls any hook that one of them adds.
     this.#hookPhase ??= { signal, results: [...this.#earlyResults, ...this.#tasks.values()] }
     const { results } = this.#hookPhase
     for (const task of this.#tasks.keys()) detached(() => task.abort())
