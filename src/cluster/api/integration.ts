@@ -7,9 +7,15 @@
 import type { Effects } from './effects.ts'
 import type { Metrics } from './metrics.ts'
 
-/** The type arguments are parts of the node that this folder may not import. `raft-node.ts` supplies them. */
+/**
+ * `Node` and `Environment`, the argument types of `attach`, are type parameters because `raft-node.ts`
+ * defines them, and this folder may not import that file.
+ */
 export interface Integration<Node = unknown, Environment = unknown> {
-  /** `null` if every member runs each command, and migrates at the activation of a version. */
+  /**
+   * Lets the leader alone run commands, and replicate their effects (`effects.ts`). `null` if every member
+   * runs each command itself, and migrates its state when a version is activated.
+   */
   readonly effects: Effects | null
   /** @throws OptionsError if the state machine cannot run while the cluster stays at `holdVersion` */
   checkHoldVersion(holdVersion: number): void
@@ -27,9 +33,9 @@ export interface Integration<Node = unknown, Environment = unknown> {
 }
 
 /**
- * A state machine that supplies its own integration. The prefix keeps the key from colliding with a property
- * of the application. The key is a string rather than a symbol, so that the node and the state machine may
- * come from two copies of the package, such as its ES and CommonJS builds.
+ * A state machine that supplies its own integration. The prefix `quorate:` keeps the key from colliding with
+ * a property of the application. The key is a string rather than a symbol, so that the node and the state
+ * machine may come from two copies of the package, such as its ES and CommonJS builds.
  */
 export interface Integrated<Node = unknown, Environment = unknown> {
   readonly 'quorate:integration': Integration<Node, Environment>

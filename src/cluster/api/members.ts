@@ -20,6 +20,7 @@ export interface InitialMember {
   readonly address: string | null
 }
 
+/** Transport addresses by node id. */
 export type Addresses = Readonly<Record<number, string>>
 
 export function isMemberName(value: unknown): value is string {
@@ -32,12 +33,12 @@ export function isVoterCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1
 }
 
-/** A role that a later release has added counts as a learner. */
+/** Replaces an unknown role, which a peer of a later release may send, with `learner`. */
 export function withKnownRole<T extends Pick<Member, 'role'>>(member: T): T {
   return member.role === 'voter' ? member : { ...member, role: 'learner' }
 }
 
-/** Validates members from the network. */
+/** Validates a list of members from a peer. `role` is not checked, because a later release may add roles. */
 export function isMemberList(value: unknown): boolean {
   const isValid = (member: unknown): boolean => {
     const { id, name, address } = (member ?? {}) as Record<keyof Member, unknown>

@@ -10,11 +10,12 @@ import { readAddressLists } from './address-lists.ts'
 import { type InitialMember, isAddresses, isMemberName, validName } from './members.ts'
 import type { AnyOptions } from './options.ts'
 
+/** A node's identity, and its initial members or the addresses through which it finds its cluster. */
 export interface Placement {
   /** Exactly one of `id` and `name` is `null`. */
   readonly id: NodeId | null
   readonly name: string | null
-  /** The addresses in `join` and `members`, except this node's. */
+  /** The addresses at which the node looks for its cluster: those in `join` and `members`, except its own. */
   readonly seeds: readonly string[]
   /** The addresses in `join` and `members`, including this node's. */
   readonly listedAddresses: readonly string[]
@@ -24,12 +25,12 @@ export interface Placement {
   readonly initialMembers: readonly InitialMember[] | null
 }
 
-/** @throws OptionsError */
+/** @throws OptionsError if an option is invalid */
 export function resolvePlacement(name: string | null, input: AnyOptions): Placement {
-  return name === null ? resolveId(input) : resolveName(name, input)
+  return name === null ? placementWithId(input) : placementWithName(name, input)
 }
 
-function resolveId(input: AnyOptions): Placement {
+function placementWithId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
   if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
   assertNodeId(id)
@@ -47,7 +48,7 @@ function resolveId(input: AnyOptions): Placement {
   }
 }
 
-function resolveName(name: string, input: AnyOptions): Placement {
+function placementWithName(name: string, input: AnyOptions): Placement {
   const { role = 'voter', transport } = input
   if (!isMemberName(name)) throw new OptionsError('name', validName, name)
   for (const option of ['id', 'bootstrap'] as const)
@@ -89,6 +90,7 @@ function listInitialMembers(
   members: Record<string, string>,
   join: string[],
 ): InitialMember[] | null {
+  // The names are sorted so that all initial members assign the same ids.
   const names = Object.keys(members).sort()
   // `join` shows that a cluster exists, so the node must not create one alone while that cluster is down.
   if (join.length > 0 && names.every((name) => name === self)) return null

@@ -28,10 +28,10 @@ import { toAsyncStorage } from './storage-adapter.ts'
 type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 
 /** Validated options with defaults applied. */
-export type ResolvedNodeOptions = Derived & Defined<Omit<AnyOptions, keyof Derived | Replaced>>
+export type ResolvedNodeOptions = Derived & Defined<Omit<AnyOptions, keyof Derived | ReplacedOption>>
 
-/** The options that `Placement` and `log` replace. */
-type Replaced = 'members' | 'join' | 'bootstrap' | 'logger'
+/** The options that are resolved into the fields of `Placement` and into `log`. */
+type ReplacedOption = 'members' | 'join' | 'bootstrap' | 'logger'
 
 /** The settings that are computed from the options, or that have another type than their option. */
 interface Derived extends Placement {
@@ -53,8 +53,9 @@ interface Derived extends Placement {
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
-  /** The size up to which commands share a request, and up to which their refusals share a response. */
+  /** The size limit of a batch of proposals, and of the refusals in the response to that batch. */
   readonly maxBatchBytes: number
+  /** The size limit of an effect, which is the log's record of what a command of `machines` has done. */
   readonly maxEffectBytes: number
   /** The time limit of a command or a query of a machine. */
   readonly maxCommandMs: number
@@ -66,7 +67,10 @@ const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
 const messageOverhead = 2048
 
-/** Lists every option. `null` marks one that has no default, or whose default depends on other options. */
+/**
+ * Lists every option. `undefined` marks a required option. `null` marks an optional one that has no default,
+ * or whose default depends on other options.
+ */
 const defaults = () => ({
   name: null,
   members: null,
@@ -103,6 +107,7 @@ const defaults = () => ({
 export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const given = withDefaults(input, defaults)
   const { name, transport, electionTimeoutMs, maxCommandBytes } = given
+  // An election timeout lasts at least three heartbeat intervals, each of at least 1 ms.
   assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
   const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
   const options = { ...given, heartbeatIntervalMs }
@@ -156,7 +161,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     maxMessageBytes,
-    // A transport that declares no limit need only carry requests and responses of 1.1 MiB.
+    // A batch must fit in one request with room to spare. A transport that declares no limit is required to
+    // carry requests of only 1.1 MiB (see `ClusterTransport.maxMessageBytes`).
     maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
     // An effect may hold a value of its command twice, as a row and in an event. Escaping can double the size
     // of each copy.
@@ -187,9 +193,9 @@ function assertStateMachine(machine: AnyStateMachine): void {
   for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
-  // An in-memory state machine may have helpers with some of these names. A state machine with `load` and two
-  // more of these methods, or with any four, is probably an incomplete DurableStateMachine, and the node
-  // would apply commands to its database without transactions.
+  // Reject an incomplete DurableStateMachine, because the node would treat it as in-memory, and apply
+  // commands to its database without transactions. An in-memory state machine may have helpers with the same
+  // names, so this is a heuristic: it takes `load` and two more of `durableMethods`, or any four.
   const missing = missingMethods(machine, durableMethods)
   const found = durableMethods.length - missing.length
   if (missing.length > 0 && found >= (missing.includes('load') ? 4 : 3)) {
@@ -218,6 +224,8 @@ function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknow
   const { command = jsonCodec(), result = jsonCodec() } = codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])
   assertMethods('codecs.result', result, ['encode', 'decode'])
+  // `withOwnInput` gives `decode` a copy of the bytes, so that the application cannot modify the log or a
+  // cached result. `pooledBytesCodec` is `bytesCodec` with fewer allocations.
   return {
     command: command === bytesCodec ? pooledBytesCodec : withOwnInput(command),
     result: withOwnInput(result),
@@ -229,15 +237,15 @@ function resolveAutopilot(
   electionTimeoutMs: number,
 ): Defined<AutopilotOptions> | null {
   if (input === false) return null
-  const initial = { voterTimeoutMs: 10 * electionTimeoutMs, removalTimeoutMs: 24 * 3_600_000 }
-  assertKnownOptions('autopilot', input, Object.keys(initial))
-  const autopilot = withDefaults(input, () => initial)
+  const defaultValues = { voterTimeoutMs: 10 * electionTimeoutMs, removalTimeoutMs: 24 * 3_600_000 }
+  assertKnownOptions('autopilot', input, Object.keys(defaultValues))
+  const autopilot = withDefaults(input, () => defaultValues)
   for (const [option, value] of Object.entries(autopilot)) assertPositive(`autopilot.${option}`, value)
   return autopilot
 }
 
 function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotPolicy> {
-  const initial = {
+  const defaultValues = {
     everyEntries: 10_000,
     everyBytes: 64 * MIB,
     everyApplyMs: 5000,
@@ -248,7 +256,7 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
   }
   if (input === false) {
     return {
-      ...initial,
+      ...defaultValues,
       everyEntries: Infinity,
       everyBytes: Infinity,
       everyApplyMs: Infinity,
@@ -256,8 +264,8 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
     }
   }
 
-  assertKnownOptions('snapshots', input, Object.keys(initial))
-  const policy = withDefaults(input, () => initial)
+  assertKnownOptions('snapshots', input, Object.keys(defaultValues))
+  const policy = withDefaults(input, () => defaultValues)
   assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
   assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
   assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
@@ -285,6 +293,7 @@ function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageByt
   assertKnownOptions('raft', raft, raftOptionNames)
   if (raft.trace !== undefined && typeof raft.trace !== 'function')
     throw new OptionsError('raft.trace', 'a function', raft.trace)
+  // The entries get at most half of a message, which leaves room for their encoding.
   const maxSizePerMsg = Math.min(raft.maxSizePerMsg ?? MIB, Math.floor(maxMessageBytes / 2))
   // Encoding everything that a follower lacks at once would delay the heartbeats to the other followers.
   const maxInflightBytes = raft.maxInflightBytes ?? Math.max(4 * MIB, maxSizePerMsg)
