@@ -34,11 +34,10 @@ const defaultWaitMs = 10_000
 const pollIntervalMs = 100
 
 export class Client {
-  /** The addresses that the operator has given. */
+  /** The entries of `--endpoints`. */
   readonly endpoints: readonly [string, ...string[]]
   /** The value of `--timeout`. */
   readonly timeoutMs: number | undefined
-  /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
   readonly #context: TransportContext
 
@@ -119,9 +118,7 @@ export class Client {
     }
   }
 
-  /**
-   * Asks a member until its view satisfies a condition or the timeout has passed, and returns its last view.
-   */
+  /** Polls a member until its view satisfies `condition` or the timeout passes. Returns the last view. */
   async waitFor(endpoint: string, condition: (view: MemberView) => boolean): Promise<MemberView> {
     const deadline = performance.now() + (this.timeoutMs ?? defaultWaitMs)
     for (;;) {

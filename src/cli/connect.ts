@@ -29,7 +29,7 @@ export async function connect({ values, terminal }: Invocation): Promise<Connect
   const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
   const conflict = diagnoseMixedClusters([target, ...othersAtEndpoints])
   if (conflict !== null) throw usageError(`${conflict.problem} Check --endpoints`)
-  // A cluster shuts out a process that runs on a copy of a member's data. That process still reports the
+  // A shut-out process runs on a copy of a member's data, so it still reports the original
   // cluster's id and addresses. A command for such a copy, as in a test of a restore, must not reach the
   // original members, and a command for the original members must not reach a copy.
   const isTargetShutOut = target.health === 'shut-out'

@@ -15,7 +15,6 @@ export interface RemoteMachine {
   command<Result>(method: string, ...args: unknown[]): Promise<Result>
 }
 
-/** Returns a member's machines of one kind, which may be none. */
 export async function machinesAt(client: Client, endpoint: string, kind: string): Promise<RemoteMachine[]> {
   const machines = await client.call(endpoint, { type: 'listMachines' })
   return machines

@@ -6,7 +6,7 @@ import { addressesOf } from '../transport/tcp/address.ts'
 import type { Answer, Client, Reached } from './client.ts'
 import { CommandError, exitCodes } from './errors.ts'
 
-/** An entry of `--endpoints`, and the addresses to which its host name resolves. */
+/** An entry of `--endpoints`, with its host's addresses. */
 interface ResolvedEndpoint {
   readonly endpoint: string
   readonly addresses: readonly string[]
@@ -34,7 +34,7 @@ export class Surveyor {
   readonly #client: Client
   /** The addresses of `--endpoints` in the last survey. */
   #endpointAddresses: readonly string[] = []
-  /** The members' addresses from the last survey, so that `status --watch` continues if the endpoints fail. */
+  /** The last known addresses of members, so that `status --watch` continues if the endpoints fail. */
   #memberAddresses: readonly string[] = []
 
   constructor(client: Client) {
