@@ -70,8 +70,8 @@ export const minBackoffMs = 50
 const maxBackoffMs = 1000
 
 /**
- * How long an address may be silent before it is dialed again, and the factor by which that time grows with
- * each attempt. `preferredSilence` applies to the addresses that `#isPreferred` selects.
+ * How long an attempt waits for a first response (see `#waitBeforeRedial`), and the factor by which that time
+ * grows per attempt. `preferredSilence` applies to the addresses that `#isPreferred` selects.
  */
 const preferredSilence = { initialMs: 1000, growth: 1.2 }
 const otherSilence = { initialMs: 3000, growth: 2 }

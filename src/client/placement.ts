@@ -19,7 +19,7 @@ import type { MemberStatus, Request } from './protocol.ts'
  * down. A client moves to the leader at `writerScore`, and returns at 0.
  */
 const writerScore = 16
-/** Lets a client return about a minute after its last write. */
+/** Lets a client return within a minute of its last write. */
 const maxScore = 60
 /** A client does not move to a leader that has this many more clients than the client's member. */
 export const maxExtraClients = 32
@@ -70,7 +70,7 @@ export class Placement {
 
   recordCall({ type, priority, consistency }: Request, timeoutMs: number): void {
     this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, timeoutMs)
-    // Commands with high priority do not count, because the renewals of leases use it.
+    // High priority does not count, because the renewals of leases use it, and no caller waits for them.
     if (type === 'command' && priority !== 'high') this.#score = Math.min(this.#score + 1, maxScore)
     else if (consistency === 'local') this.#score = Math.max(this.#score - 1, 0)
   }

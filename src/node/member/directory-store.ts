@@ -40,7 +40,7 @@ export function directoryStore(
   /**
    * The only log that `abandon` may delete. It is `null` until a node starts on the log in the directory. A
    * log that another process has locked, or that does not open, is therefore never deleted. It also stays
-   * `null` for a node that rejoins in place of a damaged log, whose data must be kept.
+   * `null` for a node that rejoins at once, because its log replaces data that must be kept.
    */
   let found: FoundLog | null = null
 

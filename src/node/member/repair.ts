@@ -37,7 +37,7 @@ export interface DirectorySettings {
   readonly name: string
   readonly fileSystem: FileSystem
   /**
-   * Returns whether the directory is a mount point or a link, and must not be renamed. By default it may be.
+   * Returns whether a mount point or a link keeps the directory from being renamed. By default none does.
    */
   readonly hasOwnDisk?: ((path: string) => boolean) | undefined
   readonly log: Log
