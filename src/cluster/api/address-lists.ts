@@ -12,7 +12,7 @@ export function readAddressLists({ members = {}, join = [] }: { members?: unknow
   members: Record<string, string>
   join: string[]
 } {
-  // An iterable, such as a `Map`, is refused because `Object.entries` would not return its contents.
+  // An array has no names, and `Object.entries` would miss the contents of another iterable, such as a `Map`.
   if (!isObject(members) || Symbol.iterator in members)
     throw new OptionsError('members', 'an object that maps names to addresses', members)
   if (!Array.isArray(join)) throw new OptionsError('join', 'an array of addresses', join)

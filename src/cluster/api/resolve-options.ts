@@ -162,7 +162,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     snapshots: resolveSnapshotPolicy(options.snapshots),
     maxMessageBytes,
     // A batch must fit in one request with room to spare. A transport that declares no limit is required to
-    // carry requests of only 1.1 MiB (see `ClusterTransport.maxMessageBytes`).
+    // carry requests and responses of only 1.1 MiB (see `ClusterTransport.maxMessageBytes`).
     maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
     // An effect may hold a value of its command twice, as a row and in an event. Escaping can double the size
     // of each copy.

@@ -62,7 +62,7 @@ export class ProposalAdmission {
   readonly #delayedRejections: DelayedRejections
   /** The size of the data of the pending proposals in the lanes `normal` and `patient`. */
   #pendingBytes = 0
-  /** The latest refusal for lack of memory. New commands get it too, until a proposal releases memory. */
+  /** The latest refusal for lack of memory. New commands outside `high` get it until memory is released. */
   #memoryError: RefusedError | null = null
   #overloaded = 0
   /** The time at which a proposal of this node was last applied. */

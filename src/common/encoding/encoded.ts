@@ -19,8 +19,8 @@ export type Utf8 = Uint8Array & { readonly form?: 'utf8' }
 export type Container = Uint8Array & { readonly form?: 'container' }
 
 /**
- * A text with its attachments, in one of three forms. `form` exists only in the types; at run time, {@link
- * detach} tells the forms apart. The bytes may be shared, so they must not be changed.
+ * A text with its attachments, in one of three forms. `form` exists only in the types; at run time,
+ * {@link detach} tells the forms apart. The bytes may be shared, so they must not be changed.
  */
 export type Encoded = string | Utf8 | Container
 

@@ -1,7 +1,7 @@
 /**
- * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair `[marks,
- * json]`. In `json`, each such value has a substitute from the table below. `marks` has two numbers for each
- * substitute: its distance from the previous substitute, and its type.
+ * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair
+ * `[marks, json]`. In `json`, each such value has a substitute from the table below. `marks` has two numbers
+ * for each substitute: its distance from the previous substitute, and its type.
  *
  * Distances count the values in `json` depth-first, each container before its items, and the root is value 1.
  * For example, `[new Date(0), 7n]` becomes `[[2,3,1,2],[0,"7"]]`: value 2 has type 3, and the value 1 further
@@ -18,7 +18,7 @@
  * | 6    | An object without a prototype | An object                                             |
  * | 7, 8 | `Uint8Array`, `Buffer`        | A string in base64, or `null` for the next attachment |
  *
- * A library would replace neither the validation of each written value (ADR 0022) nor `old-values.ts`.
+ * No library is used, as it would replace neither the validation of writes (ADR 0022) nor `old-values.ts`.
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'

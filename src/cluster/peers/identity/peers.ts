@@ -63,7 +63,7 @@ export class Peers {
     const { id: self, log, transport } = this.#options
     for (const { id, name, address } of members) {
       this.#names.set(id, name)
-      // A node is shut out if its data was cloned or rolled back. It must then dial no peer.
+      // A node is shut out if its data was cloned or rolled back. It then gives the transport no address.
       if (this.#parts.lifecycle.shutOut !== null) continue
       try {
         if (id !== self && address !== null) transport.setPeer?.(id, address, name)
