@@ -8,8 +8,7 @@ import { formatStatus } from '../../src/cli/status.ts'
 import type { Survey } from '../../src/cli/survey.ts'
 import type { MemberStatus } from '../../src/cluster/operations/cluster-status.ts'
 import type { Health } from '../../src/common/api/health.ts'
-import { handshakeError } from '../../src/transport/tcp/errors.ts'
-import { sameReleaseFix } from '../../src/transport/tcp/handshake.ts'
+import { otherReleaseError } from '../../src/transport/tcp/handshake.ts'
 
 const voter: MemberStatus = {
   id: 1,
@@ -241,8 +240,10 @@ test.each([
 })
 
 test('a member of another release is not blamed on the credentials', () => {
-  const { message } = toCommandError(handshakeError('It rejected the handshake', sameReleaseFix))
-  expect(message).toBe(`It rejected the handshake. ${sameReleaseFix}`)
+  const { message } = toCommandError(otherReleaseError('It rejected the handshake'))
+  expect(message).toBe(
+    'It rejected the handshake. Run the same release of quorate-raft on all members, clients and commands',
+  )
 })
 
 test('mentions members whose permissions differ, and keeps the verdict', () => {
