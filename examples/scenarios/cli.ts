@@ -6,6 +6,7 @@ import { integerArg, seedArg } from '../../tools/support/arguments.ts'
 import { ExpectationError } from './expect.ts'
 import { formatTable } from './format.ts'
 import { jsonOutput } from './output/json.ts'
+import { readyOutput } from './output/ready.ts'
 import { type Colorize, textOutput, type Write } from './output/text.ts'
 import { verboseOutput } from './output/verbose.ts'
 import { runInRealTime } from './real-time.ts'
@@ -21,6 +22,7 @@ interface Options {
   readonly nodes?: number
   readonly seed: number
   readonly verbose?: true
+  readonly ready?: true
   readonly json?: true
   readonly realTime?: true
   readonly data?: string
@@ -50,7 +52,10 @@ export async function runCli(
     .option('--nodes <count>', 'cluster size; the allowed sizes depend on the scenario', integerArg(1, 9))
     .option('--seed <integer>', 'random seed; the same seed reproduces a run', seedArg, defaultSeed)
     .option('--verbose', 'log every state change, message, vote and commit')
-    .addOption(new Option('--json', 'print every event as a line of JSON').conflicts('verbose'))
+    .addOption(
+      new Option('--ready', 'show each Ready: what the node sends, stores and applies').conflicts('verbose'),
+    )
+    .addOption(new Option('--json', 'print every event as a line of JSON').conflicts(['verbose', 'ready']))
     .addOption(
       realTimeOption('--real-time', `run one task per node, on real timers (${realTimeNames(scenarios)})`),
     )
@@ -81,7 +86,7 @@ async function run(
 ): Promise<0 | 1> {
   const scenario = scenarios.find(({ name }) => name === program.args[0]) ?? scenarios[0]
   const { default: defaultNodes, allowed, reason } = scenario.nodes
-  const { nodes = defaultNodes, seed, verbose, json, realTime, data, list } = program.opts<Options>()
+  const { nodes = defaultNodes, seed, verbose, ready, json, realTime, data, list } = program.opts<Options>()
   if (!allowed.includes(nodes)) {
     program.error(
       `error: --nodes of ${scenario.name} must be one of ${allowed.join(', ')} (${reason}), got ${nodes}`,
@@ -94,14 +99,15 @@ async function run(
       program.error(`error: --real-time and --data run only these scenarios: ${realTimeNames(scenarios)}`)
     await runInRealTime(script, nodes, data, out)
   } else {
-    const output = json ? jsonOutput(out, error) : (verbose ? verboseOutput : textOutput)(out, colorize)
+    const narrated = ready ? readyOutput : verbose ? verboseOutput : textOutput
+    const output = json ? jsonOutput(out, error) : narrated(out, colorize)
     if (!runScenario(scenario, nodes, seed, output).passed) return 1
   }
   return 0
 }
 
 function realTimeOption(flags: string, description: string): Option {
-  return new Option(flags, description).conflicts(['seed', 'verbose', 'json'])
+  return new Option(flags, description).conflicts(['seed', 'verbose', 'ready', 'json'])
 }
 
 function realTimeNames(scenarios: Scenarios): string {

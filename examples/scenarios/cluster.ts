@@ -2,6 +2,7 @@
 
 import { MemStorage, type NodeId, type Random, type RaftOptions, seededRandom } from 'quorate-raft'
 import { invariants } from 'quorate-raft/testing'
+import type { Report } from './activity.ts'
 import { Elections } from './elections.ts'
 import { EventFeed, type Events } from './events.ts'
 import { ExpectationError } from './expect.ts'
@@ -139,7 +140,8 @@ export class Cluster {
     const trace = tracePublisher(this.#feed, () => this.#now)
     // `invariants` enables the core's internal checks, which are cheap at this scale.
     const common = { id, random: this.#random, trace, invariants }
-    const node = new DemoNode(storage, { ...this.#options.raft, ...common }, ++this.#incarnations)
+    const report: Report = (activity) => this.#feed.publishActivity(activity, id, this.#now)
+    const node = new DemoNode(storage, { ...this.#options.raft, ...common }, ++this.#incarnations, report)
     this.#nodes.set(id, node)
     this.#storages.set(id, storage)
     return node

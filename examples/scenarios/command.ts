@@ -53,6 +53,16 @@ export function formatCommand(command: Command): string {
   return command.op === 'delete' ? `delete ${command.key}` : `increment ${command.key} by ${command.by}`
 }
 
+/** Formats an encoded command, or gives its size if it is malformed. */
+export function formatData(data: Uint8Array): string {
+  try {
+    return formatCommand(decodeCommand(data))
+  } catch (error) {
+    if (error instanceof CommandError) return `${data.length} bytes`
+    throw error
+  }
+}
+
 function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))

@@ -2,6 +2,7 @@
 
 import { EventEmitter } from 'eventemitter3'
 import type { ElectionReason, LogIndex, NodeId, PeerMessage, RoleName, Term, TraceEvent } from 'quorate-raft'
+import type { Activity } from './activity.ts'
 import type { LossReason } from './network.ts'
 
 /** Fields common to all events. `term` is the node's term at that tick. */
@@ -116,6 +117,8 @@ type EventMap = {
 } & {
   /** Every raw event from `RaftOptions.trace`. */
   trace: [event: TraceEvent, tick: number]
+  /** Every input of a node, and every step of its Ready loop. */
+  activity: [activity: Activity, node: NodeId, tick: number]
 }
 
 /** The subscriber's interface. Listeners run in the middle of a Raft step and must not call into a node. */
@@ -137,5 +140,9 @@ export class EventFeed {
 
   publishTrace(event: TraceEvent, tick: number): void {
     this.#emitter.emit('trace', event, tick)
+  }
+
+  publishActivity(activity: Activity, node: NodeId, tick: number): void {
+    this.#emitter.emit('activity', activity, node, tick)
   }
 }

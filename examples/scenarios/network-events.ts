@@ -22,7 +22,7 @@ export function networkPublisher(feed: EventFeed, eventBase: (node: NodeId) => E
 }
 
 /** Summarizes a message's payload. */
-function formatMessage(m: PeerMessage): string {
+export function formatMessage(m: PeerMessage): string {
   switch (m.type) {
     case 'MsgApp':
       return `${formatEntries(m.entries)} after index ${m.prevLogIndex} (term ${m.prevLogTerm}), commit ${m.commit}`
@@ -55,7 +55,8 @@ function formatMessage(m: PeerMessage): string {
   }
 }
 
-function formatEntries(entries: readonly Entry[]): string {
+/** Returns `no entries`, `entry 2` or `entries 2-4`. */
+export function formatEntries(entries: readonly Entry[]): string {
   const [first] = entries
   if (first === undefined) return 'no entries'
   return entries.length === 1 ? `entry ${first.index}` : `entries ${first.index}-${entries.at(-1)?.index}`

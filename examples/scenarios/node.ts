@@ -1,22 +1,25 @@
 /** A node: RawNode (consensus), MemStorage (log), KvStore (state machine) and the Ready loop between them. */
 
-import {
-  type ConfChangeResult,
-  type ConfChangeSingle,
-  type Entry,
-  type LogIndex,
-  type MemStorage,
-  type NodeId,
-  type PeerMessage,
-  type ProposeResult,
-  type RaftOptions,
+import type {
+  ConfChangeResult,
+  ConfChangeSingle,
+  Entry,
+  LogIndex,
+  MemStorage,
+  NodeId,
+  PeerMessage,
+  ProposeResult,
+  RaftOptions,
   RawNode,
-  type Status,
-  type TransferResult,
+  Status,
+  TransferResult,
 } from 'quorate-raft'
+import { type Report, ReportingRawNode } from './activity.ts'
 import { type Command, encodeCommand } from './command.ts'
 import { KvStore } from './kv-store.ts'
 import { type Read, PendingReads } from './reads.ts'
+
+type Options = Omit<RaftOptions, 'storage'>
 
 /** The caller supplies ticks and delivers messages. */
 export class DemoNode {
@@ -27,19 +30,22 @@ export class DemoNode {
   readonly #storage: MemStorage
   readonly #raw: RawNode
   readonly #reads: PendingReads
+  readonly #report: Report
 
   /**
    * @param storage - Bootstrapped for an initial member, empty for a joining node, or reused on restart.
    * @param incarnation - A number that is unique to this start of the node.
+   * @param report - Receives the lines of `--ready`. An application needs no such callback.
    */
-  constructor(storage: MemStorage, options: Omit<RaftOptions, 'storage'>, incarnation: number) {
+  constructor(storage: MemStorage, options: Options, incarnation: number, report: Report) {
     this.id = options.id
     this.#storage = storage
+    this.#report = report
     this.#reads = new PendingReads(incarnation)
     // Restore the snapshot first. The Ready loop then replays the committed entries that follow it.
     const snapshot = storage.snapshot()
     if (snapshot !== 'temporarily-unavailable') this.store.restore(snapshot.data)
-    this.#raw = new RawNode({ ...options, storage })
+    this.#raw = new ReportingRawNode({ ...options, storage }, report)
   }
 
   status(): Status {
@@ -101,30 +107,34 @@ export class DemoNode {
       // 1. Send `messages`. They do not depend on this node's disk, so the leader and its followers can
       //    write an entry in parallel (thesis §10.2.1).
       send(ready.messages)
+      this.#report({ type: 'send', messages: ready.messages })
 
-      // 2. Persist HardState, entries and snapshot atomically, with fsync if `mustSync` is set. A partial
+      // 2. Store HardState, entries and snapshot atomically, with fsync if `mustSync` is set. A partial
       //    write could leave a vote without its term, or a gap in the log (figure 2: "persistent state").
       this.#storage.append(ready)
+      this.#report({ type: 'store', write: ready })
 
       // 3. Send `persistedMessages`: votes and append acknowledgments. If they were sent before the write,
       //    a crash could let this node vote twice in one term (§5.2).
       send(ready.persistedMessages)
+      this.#report({ type: 'sendAfterWrite', messages: ready.persistedMessages })
 
-      // 4. Restore the state machine from a snapshot, before applying the entries that follow it (§7).
+      // 4. Restore the snapshot, if there is one (§7), and then apply the committed entries in order (§5.3).
+      //    They may include entries that step 2 has stored.
       if (ready.snapshot !== null) {
         this.store.restore(ready.snapshot.data)
         this.installedSnapshot = ready.snapshot.index
       }
-
-      // 5. Apply committed entries in order (§5.3). They may include entries persisted in step 2.
       for (const entry of ready.committedEntries) this.#apply(entry)
+      this.#report({ type: 'apply', snapshot: ready.snapshot, entries: ready.committedEntries })
 
-      // 6. Record confirmed reads. Each must wait until its index is applied (thesis §6.4).
-      this.#reads.confirm(ready.readStates)
-
-      // 7. Acknowledge the Ready. `advance` verifies the write from step 2, and only then does the leader
-      //    count its own copy of the entries toward the quorum.
+      // 5. Call `advance`. It verifies the write from step 2, and only then does the leader count its own
+      //    copy of the entries toward the quorum.
       this.#raw.advance(ready)
+      this.#report({ type: 'advance', ready })
+
+      // A read that the leader has confirmed completes once its index is applied (thesis §6.4).
+      this.#reads.confirm(ready.readStates)
       this.#reads.complete(this.status().applied, this.store)
     }
   }

@@ -1,7 +1,7 @@
 /** Converts the core's trace events to cluster events. */
 
 import type { Entry, Trace, TraceEvent } from 'quorate-raft'
-import { CommandError, formatCommand, decodeCommand } from './command.ts'
+import { formatData } from './command.ts'
 import type { ClusterEvent, EventFeed } from './events.ts'
 
 /** Returns a `RaftOptions.trace` callback that publishes each trace event and the events derived from it. */
@@ -45,13 +45,4 @@ export function formatEntry(entry: Entry): string | null {
   if (entry.change === null) return 'leave joint configuration'
   if (entry.change.version === 1) return `${entry.change.type} ${entry.change.nodeId}`
   return entry.change.changes.map(({ type, nodeId }) => `${type} ${nodeId}`).join(', ')
-}
-
-function formatData(data: Uint8Array): string {
-  try {
-    return formatCommand(decodeCommand(data))
-  } catch (error) {
-    if (error instanceof CommandError) return `${data.length} bytes`
-    throw error
-  }
 }

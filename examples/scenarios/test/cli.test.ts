@@ -177,6 +177,9 @@ test.each([
   ['partition --real-time', 'only these scenarios: basic, lagging-follower, drop-leader'],
   ['--real-time --seed 1', 'cannot be used with'],
   ['--verbose --json', 'cannot be used with'],
+  ['--ready --json', 'cannot be used with'],
+  ['--ready --verbose', 'cannot be used with'],
+  ['--ready --real-time', 'cannot be used with'],
 ])('rejects %s', async (args, message) => {
   expect(await run(args.split(' '))).toEqual({ code: 2, out: [], error: [expect.stringContaining(message)] })
 })
