@@ -29,9 +29,9 @@ export async function connect({ values, terminal }: Invocation): Promise<Connect
   const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
   const conflict = diagnoseMixedClusters([target, ...othersAtEndpoints])
   if (conflict !== null) throw usageError(`${conflict.problem} Check --endpoints`)
-  // A shut-out process runs on a copy of a member's data, so it still reports the original
-  // cluster's id and addresses. A command for such a copy, as in a test of a restore, must not reach the
-  // original members, and a command for the original members must not reach a copy.
+  // A shut-out process runs on a copy of a member's data, so it still reports the original cluster's id and
+  // addresses. A command for such a copy, as in a test of a restore, must not reach the original members, and
+  // a command for the original members must not reach a copy.
   const isTargetShutOut = target.health === 'shut-out'
   const targetViews = views.filter(
     ({ clusterId, health }) => clusterId === target.clusterId && (health === 'shut-out') === isTargetShutOut,

@@ -47,10 +47,10 @@ export const lockCommands: Commands = {
           value === undefined ? '-' : printable(typeof value === 'string' ? value : JSON.stringify(value)),
         ])
 
-      // A single machine needs no MACHINE column.
       const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE', 'LIMIT', 'VALUE']
       return {
         json: { held, pending },
+        // A single machine needs no MACHINE column.
         lines:
           rows.length === 0
             ? ['No lock is held or requested.']

@@ -35,8 +35,8 @@ export function restoredMap(
     throw usageError(`${problem}. Its maps are ${maps.join(', ') || 'none'}`)
   }
 
-  // As for the first leader of a restored cluster, the new term makes the time since the backup count as
-  // downtime, which advances the timers.
+  // The new term makes the time since the backup count as downtime, which advances the timers. The first
+  // leader of a restored cluster does the same.
   const { store } = machine
   const now = new ExpiryClock('elapsed-with-downtime').read(store, {
     term: info.term + 1,

@@ -22,7 +22,7 @@ export interface Omissions {
   droppedFlags: number
 }
 
-/** An array whose entries have any other property does not come from Consul. */
+/** Consul exports only these. `map list` and etcd also have `key` and `value`, but in other encodings. */
 const consulProperties = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
 export function isDump(bytes: Buffer): boolean {

@@ -18,7 +18,7 @@ export interface FileEntry {
 /** Receives each entry of a file. It may throw an `InputError`, which is reported with the entry's line. */
 export type AddEntry = (entry: FileEntry) => void
 
-/** The maps and the key prefix that the header lines of a file name. */
+/** The maps and the key prefix from the header lines of a file. */
 export interface Origin {
   readonly maps: ReadonlySet<string>
   /** Present only if the file is exactly one export. */
