@@ -57,9 +57,9 @@ function isMap({ store, events }: StoredMachine): boolean {
   const fields = fieldsOf(store).join()
   if (fields === 'leases,owners,registrations,tick,values') return true
 
-  // A map of 1.0.0-rc.1 has only the field `values`, as an application's machine may have. Two things tell
-  // them apart: only later releases store the record `declaration`, and a map retains its latest change as an
-  // event.
+  // In backup format 3, a map has only the field `values`, as an application's machine may have. Two things
+  // tell them apart: only later formats have the record `declaration`, and a map retains its latest change as
+  // an event.
   if (fields !== 'values' || store.rows('meta').get('declaration') !== undefined) return false
   const latest = events.at(-1)
   if (latest === undefined) return store.rows('state.values').size === 0

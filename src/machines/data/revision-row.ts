@@ -7,7 +7,7 @@ import { decodeText } from '../../codec/bytes.ts'
 import { type Encoded, prefixed } from '../../common/encoding/encoded.ts'
 
 /**
- * The revision of any row that release 1.0.0-rc.1 has written, because that release stored only the value. A
+ * The revision of any row that an effect of format 4 has written, because such a row has only the value. A
  * replica that replays its log knows the true revision, but must not use it: a replica that starts from a
  * snapshot does not know it, and the two would disagree.
  */

@@ -81,7 +81,7 @@ export interface Claim {
 
 /** The timestamps of `pause` and `resume`. */
 interface Pause {
-  /** `null` if the start is unknown, because release 1.0.0-rc.1 did not store it. */
+  /** `null` if the start is unknown, because effects of format 4 did not store it. */
   readonly from: number | null
   readonly to: number
 }
@@ -118,7 +118,7 @@ export interface Job {
   contested: { readonly elapsed: number; readonly term: number } | null
 
   isPaused: boolean
-  /** The start of the latest pause. It is missing if release 1.0.0-rc.1 paused the job. */
+  /** The start of the latest pause. It is missing if an effect of format 4 paused the job. */
   pausedAt?: number
   /** The time of the latest `resume`, until a runner takes a step. */
   resumedAt: number | null
@@ -149,7 +149,7 @@ const maxAheadMs = 60_000
 
 /** Returns the pauses whose slots no runner has handled yet, for example because the job had no runner. */
 export function endedPauses({ pauses, resumedAt }: Job): Pause[] {
-  // A row from release 1.0.0-rc.1 has only `resumedAt`.
+  // A row that an effect of format 4 wrote has only `resumedAt`.
   return pauses ?? (resumedAt === null ? [] : [{ from: null, to: resumedAt }])
 }
 

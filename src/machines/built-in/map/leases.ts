@@ -65,7 +65,7 @@ const maxCharactersPerRemoval = 4096
 /** A revoked lease must outlast the calls of its stopping process, however short its `ttlMs` is. */
 const minRevokedMs = 10_000
 
-/** Release 1.0.0-rc.1 stored keys as timer names without escaping. The random digits prevent a collision. */
+/** Effects of format 4 used keys as timer names without escaping. The random digits prevent a collision. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
 
