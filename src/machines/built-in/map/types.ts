@@ -3,9 +3,9 @@
 /** Options of a write to a map. */
 export interface SetOptions {
   /**
-   * Deletes the key after this many milliseconds, never earlier. By default, a key does not expire. A later
-   * write replaces or removes the time to live. The time also passes while the cluster is down, and the age
-   * of a restored backup counts too.
+   * Deletes the key after this many milliseconds. By default, a key does not expire. A later write replaces
+   * or removes the time to live. The time also passes while the cluster is down, and the age of a restored
+   * backup counts too. The key therefore expires early if the clocks jump ahead while the cluster is down.
    *
    * @remarks
    * Each crash or change of the leader can delay the deletion by up to five seconds, plus the time without a
