@@ -25,14 +25,15 @@ export const searchOptions: SearchOptions = {
   // Drops the function words of a question, which say nothing about its subject. The index keeps them, and so
   // does a query of one or two words, because some are names in the API, such as `on` and `has`.
   tokenize: (query) => {
-    const functionWords = [
+    const lines = [
       'am is are was were be been being has have had did will would shall should could may might must',
       'me we us our you your it its they them their this that these those there here',
       'why when where which who whether if then than so and or but not no any some',
       'about across after as at before by during for from in into on onto with without',
-    ].flatMap((line) => line.split(' '))
+    ]
+    const functionWords = new Set(lines.flatMap((line) => line.split(' ')))
     const words = query.match(/[^\s\p{P}]+/gu) ?? []
-    const subjects = words.filter((word) => !functionWords.includes(word.toLowerCase()))
+    const subjects = words.filter((word) => !functionWords.has(word.toLowerCase()))
     const terms = words.length > 2 && subjects.length > 0 ? subjects : words
     return [...terms, ...(query.match(/\bERR_\w+/gi) ?? [])]
   },
