@@ -1,6 +1,7 @@
 /**
- * If the database of an on-disk state machine has no records, its data may not have come from the cluster. A
- * restore would destroy that data, so the node saves a copy first (`snapshots/snapshots.ts`).
+ * A node keeps its own records in the database of an on-disk state machine. Without those, the data there may
+ * not have come from the cluster. Restoring a snapshot would destroy that data, so the node saves a copy
+ * first (`snapshots/snapshots.ts`).
  */
 
 /** The store for the copy. `openNode` supplies it. */

@@ -1,4 +1,6 @@
-/** The step that a restore and a recovery share: a stopped node becomes the only member of a new cluster. */
+/**
+ * Makes a stopped node the only member of a new cluster, to restore a backup or recover from a lost quorum.
+ */
 
 import { type Clock, randomId } from '../../common/time/clock.ts'
 import type { Random } from '../../core/random.ts'
@@ -9,10 +11,9 @@ import { creationTime, type Metadata, writeMetadata } from '../peers/identity/me
 
 /**
  * Writes the metadata of the new cluster to the storage. The cluster and the storage get new ids. The origin
- * (the id of the cluster in which the data began) and the format level carry over, from `earlier.cluster` in
- * a recovery, and from `backup` in a restore.
+ * (the id of the cluster in which the data began) and the format level (the version of quorate's replicated
+ * formats) carry over, from `earlier.cluster` in a recovery, and from `backup` in a restore.
  * @param earlier - for a recovery, the node's metadata. A restore has only the node's id and name
- * @param backup - for a restore, the origin and the format level of the data
  */
 export async function renewIdentity(
   storage: AsyncStorage,
@@ -34,8 +35,9 @@ export async function renewIdentity(
     // This value is not used, because the membership in the log has the number of voters.
     voterCount: defaultVoterCount,
   }
-  // The node will invite the empty nodes at the old initial members' addresses to join it (`invite.ts`). If
-  // an earlier recovery has not finished doing so, its list is kept.
+  // The node will invite the empty nodes at the old initial members' addresses to join it, so that they do
+  // not bootstrap a second cluster (`invite.ts`). If an earlier recovery has not finished doing so, its list
+  // is kept.
   const oldAddresses = earlier.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
   const invitees = earlier.invitees ?? oldAddresses
   // `stateId` binds an on-disk state machine to this storage, and a recovery keeps that state machine.

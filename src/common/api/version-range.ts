@@ -1,6 +1,6 @@
 /**
  * Defines each kind of version of the application (ADR 0019), and validates the options that name a version.
- * All kinds are numbers in one sequence, which starts at 1. Format levels are a separate sequence
+ * All kinds are numbers in one sequence, which starts at 1. quorate's own formats have a separate sequence
  * (cluster/api/cluster-version.ts).
  *
  * The column "Of" says what has the version. A release is a build of the application, and a definition is its
@@ -49,7 +49,7 @@ export interface VersionRange {
   readonly version: number
 }
 
-/** An activation takes a step for every lower version, so a date such as 20250101 would block all members. */
+/** An upgrade takes a step for every lower version, so a date such as 20250101 would block all members. */
 const maxVersion = 10_000
 
 const numberingFix = 'Versions are consecutive, and the first migration has the number 2'

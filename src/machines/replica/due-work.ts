@@ -1,10 +1,10 @@
 /**
  * Decides which commands the leader must propose for a machine without a caller: firing its timers, and the
- * next step of its upgrade. `common/api/version-range.ts` defines the kinds of version.
+ * next step of its upgrade. A release is a build of the application. Data is `servable` if it suits this
+ * release, and has **reached** a version if it needs no migration up to it.
  *
- * The leader calls these functions on the applied rows to decide whether to propose a command
- * (leader/leader-work.ts). When it runs the command, it calls them again on its draft, which is the applied
- * rows plus the changes in flight.
+ * The leader calls these functions on the applied rows before it proposes a command (leader/leader-work.ts),
+ * and again when it runs the command, with the changes in flight added.
  */
 
 import type { ApplyContext } from '../../common/api/state-machine.ts'
@@ -26,7 +26,6 @@ export type UpgradeStep =
   | { readonly type: 'record-version'; readonly version: number }
   /** Records the fields that this release declares (releases/edits.ts). */
   | { readonly type: 'record-declaration'; readonly writes: readonly Write[] }
-  /** Runs the next step of a migration. */
   | { readonly type: 'migrate'; readonly migration: VersionedMigration }
 
 /** Returns the step that this process would take as the leader of `term`, with `version` in effect. */
@@ -35,7 +34,7 @@ export function nextUpgradeStep(
   { store, staged }: Rows,
   { term, version: activeVersion }: Pick<ApplyContext, 'term' | 'version'>,
 ): UpgradeStep | null {
-  // If the data is `behind`, `lacksValues` is false, and the migration stores the initial values.
+  // If the data must be migrated first, `lacksValues` is false, and the migration stores the initial values.
   // Stored earlier, they would outlive a rollback and override those of a corrected release.
   const lacksValues = !instance.isServable && lacksInitialValues(instance.assess(store))
   if (lacksValues && !instance.failures.areInitialValuesTooLarge) return { type: 'initialize' }
@@ -65,7 +64,11 @@ export function isMigrating(instance: Instance, rows: Rows, activeVersion: numbe
   return rows.staged !== null || dueMigration(instance, rows.store, activeVersion) !== null
 }
 
-/** Returns the migration, up to `activeVersion`, that this process would run now as the leader. */
+/**
+ * Returns the migration, up to `activeVersion`, that this process would run now as the leader. None runs if
+ * it would damage the data: after a skipped migration (`conflict`), or by converting a new field's initial
+ * value again (`early-field`).
+ */
 export function dueMigration(
   instance: Instance,
   store: Store,
@@ -98,8 +101,9 @@ function versionToRecord({ name, machine, upgrade }: Instance, store: Store): nu
   const failure = failureOf(store)
   if (failure === undefined) return hasData(store) && target > reached ? target : null
 
-  // If this release lacks the failed migration, assume a rollback, unless that migration leads to the
-  // required version. Recording that version without the migration would stop the members that have it.
+  // If this release lacks the failed migration, assume a rollback, unless that migration leads to the version
+  // that the cluster already requires. Recording that version without the migration would stop the members
+  // that have it.
   const isRolledBack = !machine.migrations.has(failure.version) && failure.version !== upgrade.requiredVersion
   return isRolledBack ? Math.max(reached, target) : null
 }

@@ -1,6 +1,8 @@
 /**
- * Computes the slots of a schedule, and the next step of a job from its row. runner.ts sends that step to
- * the cluster. row.ts defines the terms.
+ * Computes a job's **slots**, the times at which it is due, and its next step. A **runner** drives the job in
+ * one process, and sends that step to the cluster. An **attempt** is one call of the job's function, and a
+ * slot is **pending** from its first attempt until it completes or fails for good. A **triggered run** is an
+ * extra slot that `trigger` requests.
  *
  * A **step** may skip a range of slots, and may then start one slot. For example, an hourly job last ran at
  * 9:00, and it is now 12:30. The step skips 10:00 up to just before 12:00, starts 12:00, and stores a
@@ -62,9 +64,7 @@ const maxLatenessMs = { recent: 60_000, latest: 0, all: Infinity }
 
 interface Plan {
   readonly step: Step
-  /**
-   * Whether to send the step with a claim. Without `step.slot`, the attempt is a retry or a triggered run.
-   */
+  /** Whether to request an attempt too. Without `step.slot`, that is a retry or a triggered run. */
   readonly startsAttempt: boolean
 }
 
@@ -162,7 +162,6 @@ export class Planner {
     const dueBy = this.#dueBy(job, timestamp)
     if (nextSlot > dueBy) return { step: stay, startsAttempt: hasTrigger }
 
-    // A due slot starts, and any slots before it are skipped.
     const slot = isTooLate ? this.#latestSlot(nextSlot, dueBy) : nextSlot
     const missed = { outcome: 'skipped', from: oldestSlot, to: slot - 1, reason: 'missed' } as const
     const skipped = slot > oldestSlot ? missed : null
@@ -212,7 +211,8 @@ export class Planner {
 
 /**
  * Returns the pending slot if it can be skipped in one range with the slots that follow it. That requires
- * that the slot has never run (see `returnedSlot`), and that it is still the job's `lastSlot`.
+ * that the slot has never run (its runner gave up before starting), and that it is still the job's
+ * `lastSlot`.
  */
 function skippablePendingSlot(job: Job): number | null {
   const slot = returnedSlot(job)

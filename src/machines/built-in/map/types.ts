@@ -18,9 +18,10 @@ export interface SetOptions {
    *
    * A key that a linearizable or `lease` read has reported as missing stays missing. If such a read meets a
    * key that should have been deleted over a second ago, the read waits for the leader to commit a command.
-   * While commands fail, the read is refused with `migrating`. A `local` read never waits, and decides by its
-   * member's clock whether to omit the key, so the key can reappear after a change of leader. That also holds
-   * for the pages that `follow` reads after its first.
+   * While commands fail, the read is refused with `migrating`, not because of a migration, but because every
+   * release retries that reason. A `local` read never waits, and decides by its member's clock whether to
+   * omit the key, so the key can reappear after a change of leader. That also holds for `follow`, which
+   * streams the map's contents, when it reads any page after its first.
    *
    * With correct clocks and a steady leader, a linearizable or `lease` read returns no key that had expired
    * over two seconds before the read began, however slow commits are.
