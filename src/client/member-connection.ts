@@ -14,6 +14,8 @@
  * any other   `onWaiting`                        the connection ends
  * ```
  *
+ * A member is `split` while its restored or recovered cluster and the one that it replaced both run.
+ *
  * `member-search.ts` sets `onWaiting`. Once the search has chosen this connection, `link.ts` and
  * `subscription.ts` set the other callbacks.
  */
@@ -76,8 +78,8 @@ export class MemberConnection {
   /** When the latest response or event arrived. */
   deliveredAt = 0
   /**
-   * Whether the member may have yet to apply something that the client has seen on another member. That lasts
-   * from a move until the first result, and a local query is meanwhile sent as a linearizable one.
+   * Whether the client has switched to this member, which may not have applied all that the client has seen.
+   * Until the first result, local queries are sent as linearizable ones, so that they see no older state.
    */
   mayLag = false
   /** Why the connection has ended. Its requests then get no response. */

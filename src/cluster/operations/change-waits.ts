@@ -1,7 +1,8 @@
 /**
- * The waits with which `leader-admin.ts` keeps the cluster available during a membership change. Before a
- * step, the leader waits for the learners that the step promotes, and for an active quorum. After a step, it
- * waits for the end of the joint configuration. After a removal, it waits for the remaining voters.
+ * The waits with which `leader-admin.ts` keeps the cluster available during a membership change. Before each
+ * step, which is one configuration change, the leader waits for the learners that it promotes, and for an
+ * active quorum. After a step, it waits for the end of the joint configuration. After a removal, it waits for
+ * the remaining voters.
  */
 
 import { OutcomeUnknownError, refusalReason, RefusedError } from '../../common/api/errors.ts'
@@ -45,7 +46,6 @@ export async function awaitLearner(
   let confirmedIndex: LogIndex = 0
   let request: ConfirmationRequest = { state: 'idle', notBefore: clock.now() }
 
-  // Asks the learner to confirm that it has applied `index`.
   const requestConfirmation = async (index: LogIndex): Promise<void> => {
     request = { state: 'in-flight' }
     try {

@@ -1,12 +1,13 @@
 /**
- * The encoding of snapshot data: a header with the records of the system state, then the state machine's
- * bytes.
+ * The encoding of snapshot data: a header, then the state machine's bytes. The header holds the system state
+ * (quorate's own replicated state, such as the membership and the client sessions) as key-value records.
  *
  *     header = "qs" version:u8 frame* end
  *     frame  = length:u32 (key value)*
  *
  * `end` is a frame of length 0. The length of a frame is big-endian. A key and a value are each preceded by
- * their length as a varint (`records.ts` lists the keys). Format version 4 has no `outcomes` records.
+ * their length as a varint (`records.ts` lists the keys). Format version 4 has no `outcomes` records, which
+ * store idempotency keys.
  */
 
 import { isUnsupportedFormat } from '../../base/errors.ts'

@@ -1,10 +1,10 @@
 /**
- * Holds back the results of a client's non-urgent requests while the client reads slowly. In the socket's
- * queue, these results would delay urgent messages, such as the responses to lease renewals.
+ * Holds back results while a client reads slowly. In the socket's queue, they would delay the responses that
+ * are never held: those to session requests and to high-priority commands, such as lease renewals.
  *
- * Results are held for as long as there is room, because the client's session may evict a command's result
- * before the client retries. If there is no room, the member answers `busy`, and the client repeats the
- * request. client-stream.ts limits the memory of all clients together.
+ * Results are held for as long as there is room, because the client's session, which caches the results of
+ * its commands, may evict one before the client retries. If there is no room, the member answers `busy`, and
+ * the client repeats the request. client-stream.ts limits the memory of all clients together.
  */
 
 import type { Connection } from './connection.ts'
@@ -12,8 +12,8 @@ import { FrameType } from './framing.ts'
 
 const maxHeldBytes = 64 * 2 ** 20
 /**
- * Results wait while the socket's queue has this size. The size exceeds `eventWindow` in client/protocol.ts,
- * so that the events for the client's watchers cannot starve results.
+ * Results wait while the socket's queue has this size. It exceeds the initial limit on unacknowledged events
+ * for the client's watchers (`eventWindow` in client/protocol.ts), so that they cannot starve results.
  */
 const maxQueuedBytes = 2 ** 19
 /**

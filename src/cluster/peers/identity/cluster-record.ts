@@ -22,7 +22,7 @@
  *    identity. It is a learner at that point, so the entry can commit without it.
  * 4. A node with an empty storage does not take part under a node id for which a peer knows another storage
  *    id. If the node is configured by `name`, it takes a new node id. If it is configured by `id`, it stops.
- * 5. Recovery writes a new identity.
+ * 5. Recovery from a lost quorum starts a separate history, so it writes a new identity.
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'
@@ -43,8 +43,8 @@ export interface Cluster {
    */
   readonly createdAt?: number | undefined
   /**
-   * After a restore or a recovery, the id of the cluster in which the data began. The origin is not part of
-   * the identity.
+   * After a restore or a recovery, the id of the cluster in which the data began. It lets a member recognize
+   * the replaced cluster, and is not part of the identity.
    */
   readonly origin?: string | undefined
   /** Sorted by id. */
@@ -52,8 +52,7 @@ export interface Cluster {
   /** The checksum of the initial members' initial state, or `null` if there is only one initial member. */
   readonly initialState: string | null
   /**
-   * The application version that the data requires (`storedVersion` in `common/api/version-range.ts`). The
-   * default is 1.
+   * The earliest version of the application that can run on the data. The default is 1.
    */
   readonly version?: number | undefined
   /**

@@ -1,7 +1,7 @@
 /**
- * A granted lock, in the process that holds it. request.ts creates a `Lease` from a grant. The `Lease` keeps
- * the lock through a {@link Renewal}, tells the application when to stop using the lock, and releases it.
- * table.ts defines the terms.
+ * A granted lock, in the process that holds it. The cluster ends a grant unless it is renewed within `ttlMs`.
+ * A `Lease`, which request.ts creates, renews it, tells the application when to stop using the lock, and
+ * releases it.
  */
 
 import { argumentError } from '../../../base/errors.ts'

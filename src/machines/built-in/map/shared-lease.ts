@@ -1,9 +1,10 @@
 /**
- * Renews the keys that this process has registered in a map. All keys with the same `ttlMs` share one
- * **lease**, which a single command renews. leases.ts is the replicated part.
+ * Renews the keys that this process has **registered** in a map, which expire without renewals. All keys with
+ * the same `ttlMs` share one **lease**, which a single command renews. leases.ts is the replicated part.
  *
  * A **claim** is this process's side of one registration in the cluster. The command `register` sends it, and
- * the command `unregister` **releases** it. registration.ts decides which claims the process has.
+ * the command `unregister` **releases** it. registration.ts decides which claims the process has. A
+ * claim **holds** its key until a later write or deletion **takes the key over**.
  *
  * The cluster may deviate from those claims: a key expires while the process is cut off, or a claim is
  * applied although its call has failed. A renewal reveals that the cluster's registrations have changed, and
@@ -100,7 +101,7 @@ export class SharedLease {
     this.#calls = calls
     this.#context = context
     this.#name = leaseName(ttlMs, randomId(context))
-    // A lease that is not exclusive keeps renewing through outages.
+    // This lease cannot pass to another process, so it keeps renewing through outages.
     const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
     this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
 
