@@ -1,9 +1,10 @@
 /**
- * The part of `recoverCluster` that needs the state machine, and therefore runs when the recovered node
- * starts.
+ * After a lost quorum, `recoverCluster` makes a stopped node the only voter of a new cluster. This part of it
+ * needs the state machine, and therefore runs when that node starts.
  *
  * `recoverCluster` ends the log with a `skipTo` entry. Its target is the index at which the cluster
- * continues, chosen so that new revisions exceed the old cluster's, which may be in use as fencing tokens.
+ * continues, chosen so that new revisions (the increasing numbers of commands) exceed the old cluster's,
+ * which may be in use as fencing tokens.
  */
 
 import { nextTurn } from '../../common/time/async.ts'

@@ -1,12 +1,13 @@
 /**
- * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
- * them. There are three changes:
+ * The log decides which version of the application is in effect: one kind of entry activates a version, and
+ * another reverts it. This file appends those that need no operator:
  *
  * - A new cluster activates the version and format level (the version of quorate's own formats) that its
  *   initial members share. That needs no confirmation.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
- * - The leader reverts a version whose confirmation no longer holds. That is possible only with the
- *   `machines` option, and only until the version's data migration has completed.
+ * - The leader reverts a version that a member no longer runs, or that an earlier leader left unmigrated.
+ *   That is possible only with the `machines` option, and only until the version's data migration has
+ *   completed.
  */
 
 import { packageVersion } from '../../base/package-version.ts'
@@ -63,8 +64,7 @@ export class Versions {
   }
 
   /**
-   * Logs a new version in effect, and appends an activation or a reversion if either is due. Called after
-   * each applied batch.
+   * Appends an activation or a reversion if either is due. Called after each applied batch.
    */
   update(): void {
     const { lifecycle, core, applier, rejoins } = this.#parts
@@ -103,7 +103,6 @@ export class Versions {
     this.#confirmation.cancel()
   }
 
-  /** Returns whether this member supports a later version or format level than the one in effect. */
   #supportsUpgrade(): boolean {
     return exceeds({ version: this.#options.version, formatLevel: supportedFormatLevel }, this.#parts.applier)
   }
@@ -136,13 +135,16 @@ export class Versions {
     if (version < applier.version) this.#append({ type: 'revertVersion', version })
   }
 
-  /** Returns the activation of the first version, which `identity` stores, unless it is in effect. */
+  /**
+   * Returns the activation of the cluster's first version, unless it is in effect. `identity` stores that
+   * version outside the log.
+   */
   #firstActivation(): Operation | null {
     const { identity, applier } = this.#parts
     if (!exceeds(identity, applier)) return null
     // To raise only the format level, name version 1: an activation never lowers the version. Naming a later
-    // version would also set the cluster's time, which a single wrong clock could then decide (`hasTime` in
-    // `state/envelope.ts`).
+    // version would give the entry a timestamp, and a single wrong clock could then set the replicated time
+    // (`hasTime` in `state/envelope.ts`).
     const version = identity.version > applier.version ? identity.version : 1
     return { type: 'activateVersion', version, formatLevel: identity.formatLevel, confIndex: null }
   }

@@ -2,7 +2,8 @@
  * Fences: the condition that a lock, a leadership or the lease of a job is still held. A built-in machine
  * hides the condition in its grant, the object that it gives to the holder. The holder passes the grant as
  * the option `fence`, and the leader checks the condition before it runs the command. The condition is sent
- * beside the command and not inside it, so that a retry under another grant is the same command.
+ * beside the command and not inside it, because a retry with an idempotency key must be the same command,
+ * even under another grant.
  */
 
 import { argumentError, OptionsError, redacted } from '../../base/errors.ts'

@@ -1,7 +1,7 @@
 /**
- * Remembers which work of one machine has failed while this process was the leader, so that the process does
- * not repeat that work at once, even in a later term. This state is not replicated, because another process
- * may have corrected code.
+ * Only the leader initializes a machine's data, migrates it, and runs its timer handlers. This file remembers
+ * which of that work has failed in this process, so that the process does not repeat that work at once, even
+ * in a later term. This state is not replicated, because another process may have corrected code.
  */
 
 import type { Clock } from '../../common/time/clock.ts'
@@ -14,11 +14,14 @@ const firstRetryDelayMs = 5000
 
 export class LeaderFailures {
   readonly timerRetries: RetryLimiter = new RetryLimiter()
-  /** Whether the machine's initial values have exceeded the size limit of a command's effect. */
+  /** Whether the result of the machine's `state()` was too large for a log entry, so it is not retried. */
   areInitialValuesTooLarge = false
   /** The version of the migration that last failed, or 0. */
   failedVersion = 0
-  /** The latest work that was too slow. It fails at once the next time (leader/limit-guard.ts). */
+  /**
+   * The latest work that exceeded `maxCommandMs`. It fails without running the next time, because blocking
+   * again could cost the leader its term before the failure is committed.
+   */
   slowWork: Work | null = null
   readonly #onMigrationRetry: () => void
   #retryDelayMs = firstRetryDelayMs

@@ -44,13 +44,16 @@ const retriesPerTimeout = 32
 /** A node that records every call to its transport handler. */
 export class Peer implements ClusterTransportHandler {
   readonly id: NodeId
-  /** A test calls `skipWithout` before it relies on a member of `ClusterTransport`. */
+  /** `ClusterTransport` adds the members that a `RaftNode` needs. Tests of them call `skipWithout` first. */
   readonly transport: Transport & Partial<Omit<ClusterTransport, keyof Transport>>
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}
   /** Produces the response to a request. Echoes the request by default. */
   onRequest: (request: Uint8Array) => Promise<Uint8Array> = (request) => Promise.resolve(request)
-  /** Produces the response to a discovery. */
+  /**
+   * Responds to `discover`, by which a node asks an address about its cluster. `inviter` is the asker's
+   * address, if it invites this node to join.
+   */
   describe: (inviter?: string) => Uint8Array = () => new Uint8Array()
   /** The sender of each request. */
   readonly requests: NodeId[] = []

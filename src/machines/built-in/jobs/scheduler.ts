@@ -1,7 +1,7 @@
 /**
  * Defines the machine that runs jobs on a schedule, and its methods. Each call of `schedule` starts a runner
- * (runner.ts) that waits for the job's next slot, and the first runner to claim the slot runs the job.
- * The replicated part is in table.ts, and row.ts defines the terms.
+ * (runner.ts) that registers (stores) the schedule and waits for the next slot, a time at which the job is
+ * due. The first runner to claim the slot runs the job. The replicated part is in table.ts.
  */
 
 import { argumentError } from '../../../base/errors.ts'
@@ -21,8 +21,8 @@ import { expireAttempt, jobCommands, type JobTable } from './table.ts'
 
 /**
  * A scheduler as `node.machines` exposes it. The methods that change a job apply to all members, and reject
- * with a `CommandRejectedError` (`unknown-job`) if there is no such job. They first wait for a registration
- * that `schedule` has in flight in this process.
+ * with a `CommandRejectedError` (`unknown-job`) if there is no such job. If this process's `schedule` is
+ * still storing the job, they wait for it.
  *
  * Of these methods, only `remove` ends a run. A run that hangs blocks neither other jobs, nor `stop()` or
  * `close()`.
@@ -122,7 +122,7 @@ export interface SchedulerClient {
  */
 export function scheduler(): Machine<SchedulerClient> {
   const needs: BuiltInNeeds = {
-    // A command with a `JobRun` as its `fence` is checked against this token.
+    // A command with a `JobRun` as its `fence` runs only while that run's token is the job's current one.
     tokenOf: ({ jobs }: JobTable, name: string) => jobs.get(name)?.lease?.token,
     // Jobs must run even if the data exceeds its quota, because a job may be what deletes old data.
     exemptFromQuota: Object.keys(jobCommands),

@@ -10,7 +10,6 @@ export const retryMs = 100
 /** A request that has failed for this long is logged. An ordinary election is over much sooner. */
 const warnAfterMs = 10_000
 
-/** Resolves after {@link retryMs}. */
 export function pause({ clock }: ClientContext): Promise<void> {
   return sleep(clock, retryMs)
 }
@@ -31,7 +30,7 @@ export function settledOrAborted(promise: Promise<unknown>, signal: AbortSignal 
 /**
  * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once the signal is
  * aborted. Lasting failures are logged, because the caller only sees a pending promise, and some causes need
- * an operator, such as a version that `holdVersion` keeps inactive.
+ * an operator, such as an upgrade that the option `holdVersion` postpones.
  * @param subject - what is waiting, such as `the job cleanup`
  */
 export async function retry<T>(
@@ -74,8 +73,8 @@ export async function retryUntilStop(
 
 function describeFailure(error: unknown): string {
   if (!(error instanceof RefusedError)) return 'unknown outcome'
-  // The reason `migrating` also covers the wait for a new machine's initial values. That reason would send
-  // the reader looking for a migration that does not exist, whereas the message names the actual cause.
+  // `migrating` can mean a data migration, or that a new machine's initial state is not stored yet. Only the
+  // message says which.
   return error.reason === 'migrating' ? error.message : error.reason
 }
 
