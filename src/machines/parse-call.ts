@@ -3,8 +3,8 @@ import type { Encoded } from '../common/encoding/encoded.ts'
 import type { Instance } from './replica/instance.ts'
 
 /**
- * Decodes a call, which has the form `[machine, method, ...args]`. If the machine sets `borrowsBytes`, long
- * byte arrays in the arguments are views of `encoded` instead of copies.
+ * Decodes a call, which has the form `[machine, method, ...args]`. Long byte arrays in the arguments are
+ * views of `encoded` instead of copies if the machine promises not to change or expose them (`borrowsBytes`).
  * @throws if the input is invalid
  */
 export function parseCall(encoded: Encoded, instances: ReadonlyMap<string, Instance>): unknown {

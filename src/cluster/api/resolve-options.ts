@@ -27,7 +27,6 @@ import { toAsyncStorage } from './storage-adapter.ts'
 
 type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 
-/** Validated options with defaults applied. */
 export type ResolvedNodeOptions = Derived & Defined<Omit<AnyOptions, keyof Derived | ReplacedOption>>
 
 /** The options that are resolved into the fields of `Placement` and into `log`. */
@@ -36,10 +35,14 @@ type ReplacedOption = 'members' | 'join' | 'bootstrap' | 'logger'
 /** The settings that are computed from the options, or that have another type than their option. */
 interface Derived extends Placement {
   readonly zone: string | null
-  /** `null` if the autopilot is turned off, or the node was started with an `id`. */
+  /**
+   * The leader's policy that chooses voters and removes dead learners. `null` if it is turned off, or the
+   * node has an `id` instead of a `name`, in which case the application manages the membership.
+   */
   readonly autopilot: Defined<AutopilotOptions> | null
   readonly log: Log
   readonly stateMachine: AnyStateMachine
+  /** The node's hooks into `machines`. Its `effects` is `null` for any other state machine. */
   readonly integration: Integration
   /** The latest version of the application that this node supports. */
   readonly version: number

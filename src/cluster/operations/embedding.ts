@@ -18,11 +18,14 @@ import type { NodeParts } from './node-parts.ts'
 export interface Embedding {
   /** Set if the node replaces a member whose data was unusable. */
   readonly rejoin: Rejoin | null
-  /** Lets a node whose options list no peers have other members (`formation/sole-member.ts`). */
+  /**
+   * Lets a node whose options list no peers have other members. That is otherwise refused, because after
+   * losing its storage the node would create a second cluster.
+   */
   readonly neverLosesStorage?: boolean
-  /** Whether a new cluster starts its revisions from the time instead of 0. */
+  /** Whether a new cluster's revisions start from the time, to exceed earlier clusters' fencing tokens. */
   readonly startsRevisionsFromTime?: boolean
-  /** Keeps an on-disk state machine's data that did not come from the cluster. See `NodeConfig`. */
+  /** Saves an on-disk state machine's data from outside the cluster before a snapshot replaces it. */
   readonly replacedData?: ReplacedData
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: EmbeddedNode) => void
@@ -46,7 +49,7 @@ export interface NodeFacts {
   readonly rolledBack: readonly string[]
   /** The running members whose data directory was deleted or moved. */
   readonly withoutDirectory: readonly string[]
-  /** Whether this member finds that commands are refused with `directory-lost`. */
+  /** Whether commands are refused, in this member's view, because too many voters lost their directories. */
   readonly refusesCommands: boolean
   /** The pairs of members whose connection for entries and commands keeps failing. */
   readonly failingLinks: readonly { readonly from: string; readonly to: string }[]
@@ -59,9 +62,9 @@ export interface EmbeddedNode {
   readonly config: Config<'name' | 'clock' | 'log' | 'stateMachine' | 'maxCommandBytes' | 'limits'>
   /** Only the test cluster uses `failure` and `stop`, to notice a failure and to imitate a crash. */
   readonly lifecycle: Pick<NodeParts['lifecycle'], 'hasStopped' | 'onStopped' | 'failure' | 'stop'>
-  /** The revoked names that this node has applied. */
+  /** The revoked certificate names that this node has applied. */
   readonly revocations: Pick<NodeParts['revocations'], 'areKnown' | 'has'>
-  /** What the applied state tells about idempotency keys. */
+  /** Tells whether only a CRC-32, which a client could forge, identifies an idempotency key's command. */
   readonly keys: Pick<NodeParts['applier'], 'formatLevel' | 'lacksDigest'>
   /** The open connections of clients, which the metrics count. Each adds and removes itself. */
   readonly clients: Set<object>

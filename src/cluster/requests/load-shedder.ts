@@ -44,6 +44,7 @@ const startMargin = 1.5
  * responses never reach this ratio.
  */
 const excessFactor = 1.1
+/** `maxBacklogMs` is the time within which submitted commands should be applied. */
 const intervalsPerMaxBacklog = 4
 /** A wait or a refusal counts as recent for this many intervals. */
 const recentIntervals = 2

@@ -10,13 +10,16 @@ export interface Host {
   now(): TimeInTerm | null
   /** Returns whether this member has caught up with the cluster. */
   isCurrent(): boolean
-  /** Returns the names of the members that prevent the activation of a version. */
+  /** Returns the names of the members that keep a new application version from taking effect. */
   blockers(): readonly string[]
   /** Returns false if the message was not logged. */
   log(level: 'warn' | 'error', message: string, fields: { machine: string; err?: unknown }): boolean
-  /** Reports that a timer or an upgrade step may have become due, or is no longer due. */
+  /** Reports that a timer, or a step such as a migration, may have become due or is no longer due. */
   dueChanged(): void
-  /** Reports that the records in a machine's table `meta` have changed, and possibly its assessment. */
+  /**
+   * Reports a change of the records about a machine's data, such as its version. They decide whether this
+   * member's code can use the data, so waiting reads are retried.
+   */
   metaChanged(name: string): void
 }
 

@@ -7,10 +7,11 @@ import { isPlainObject } from '../../common/encoding/plain-data.ts'
 /**
  * The access of each client to each machine, as in `{ gateway: { flags: 'read', limits: 'write' } }`. `read`
  * allows the queries and watchers of a machine, and `write` also its commands. The key `'*'` stands for the
- * machines that a client's entry does not name. A `fence` needs `read` on the machine that granted it.
+ * machines that a client's entry does not name. A command with a `fence` needs `read` on the machine that
+ * granted the fence, because its outcome shows who holds the lock.
  *
- * Any other call fails with `ERR_PERMISSION_DENIED`, and the member logs it. A lock, an election, `register`
- * and `follow` reject with that error. A job logs it, and keeps trying.
+ * Any other call fails with `ERR_PERMISSION_DENIED`, and the member logs it. A lock, an election, and a map's
+ * `register` and `follow` reject with that error. A job logs it, and keeps trying.
  *
  * To test a table, pass it to `startTestCluster`, and call `cluster.connect({ name: 'gateway' })`.
  */

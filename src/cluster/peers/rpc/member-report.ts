@@ -14,11 +14,11 @@ export interface MemberReport {
    * can vote.
    */
   readonly health: Health
-  /** Present while the member itself finds a leader in the old, replaced cluster. See `split.ts`. */
+  /** Present while the member itself finds a leader in the cluster that a restore or recovery replaced. */
   readonly hasFoundSplit?: true | undefined
-  /** Present while the member's checksum differs from the majority's. See `requests/checksums.ts`. */
+  /** Present while the checksum of the member's state differs from the majority's. */
   readonly hasDiverged?: true | undefined
-  /** Present while the member's data directory is missing. See `directories.ts`. */
+  /** Present while the member's data directory is missing. */
   readonly hasLostDirectory?: true | undefined
   /**
    * The members to which this member's connection for entries and commands keeps failing. One cause is a
@@ -28,7 +28,7 @@ export interface MemberReport {
   readonly failingLinks?: readonly NodeId[] | undefined
   /** Identifies the member's current run, from a start to the stop. */
   readonly incarnation: Incarnation
-  /** The wall time at which the cluster was created, as far as the member knows. */
+  /** The wall time at which the cluster was created. The members adopt the earliest one reported. */
   readonly createdAt: number
   readonly applied: LogIndex
   readonly commit: LogIndex
@@ -39,7 +39,6 @@ export interface MemberReport {
   readonly isOverloaded: boolean
   /** The member's `role` option. */
   readonly role: 'voter' | 'learner'
-  /** The member's `zone` option. */
   readonly zone: string | null
   /** Whether the member is `stopping` and expects to return, or is `leaving` for good. */
   readonly departure: Departure | null
@@ -50,22 +49,24 @@ export interface MemberReport {
   readonly isAwaitingVote: boolean
   /** The latest version of the application that the member supports. */
   readonly version: number
-  /** The member's `version`, limited by the member's `holdVersion`. */
+  /** `version`, limited by the member's `holdVersion` option, which keeps a rollback possible. */
   readonly allowedVersion: number
-  /** The highest format level that the member's version of quorate supports. */
+  /** The latest version of quorate's own replicated formats that the member supports. */
   readonly formatLevel: number
   /** The member's version of quorate, which is only displayed. */
   readonly packageVersion: string
   /** The voters in the member's applied configuration, from which a lagging member learns of a new leader. */
   readonly voters: readonly Member[]
-  /** The member's own wall clock. */
   readonly wallTime: number
   /**
    * How far the member's wall clock is ahead of the time on which the members agree, or `null` if the member
    * sees no agreement.
    */
   readonly clockOffsetMs: number | null
-  /** The member's estimate of the cluster's elapsed time, as of `applied`. */
+  /**
+   * The member's estimate of how long the cluster has run, as of `applied`. Leases expire by this time, and a
+   * member that restarts in an idle cluster learns it from reports.
+   */
   readonly elapsed: number
 }
 

@@ -1,8 +1,9 @@
 /**
  * Counts the requests with a `limit` that may hold a lock together, for table.ts. Such a request is
  * **admitted** once there is room for it, and is then granted when its process next sends the command
- * `claim`. Requests are admitted in the order of the queue, as long as their number is within the limit of
- * every one of them. The count is stored, so that the cost of a command does not grow with the limit.
+ * `claim`, so that the holder can count its lease from the time of sending. Requests are admitted in the
+ * order of the queue, as long as their number is within the limit of every one of them. The count is stored,
+ * so that the cost of a command does not grow with the limit.
  */
 
 /** The admitted requests of one lock, which are the start of its queue. */

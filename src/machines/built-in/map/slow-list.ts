@@ -8,7 +8,7 @@
 
 import { HandlerError, RefusedError } from '../../../common/api/errors.ts'
 
-/** Each attempt blocks the member for about an election timeout, so retries must be rare. */
+/** Each attempt blocks the member for about half an election timeout, so retries must be rare. */
 export const slowListRetryMs = 5000
 
 /** Rethrows the error of a list, as a refusal if the list was too slow. */
