@@ -1,7 +1,4 @@
-/**
- * Writes the first state of a new cluster, on each initial member. `formation.ts` calls these functions,
- * mostly in the state `loading` (see `runtime/states.ts`).
- */
+/** Writes the first state of a new cluster, on each initial member. */
 
 import { OptionsError, RaftError } from '../../base/errors.ts'
 import type { InitialMember } from '../api/members.ts'
@@ -21,8 +18,8 @@ interface Parts {
 
 /**
  * Returns the text by which the initial members compare their states. It includes the state machine's
- * `initialVersion` (unless that is the default, 1), because equal states of different versions would diverge
- * when only one of them is migrated.
+ * `initialVersion`, the application's version of the state before any command (omitted if 1), because equal
+ * states of different versions would diverge when only one of them is migrated.
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()
@@ -32,7 +29,7 @@ export async function describeInitialState(applier: Applier): Promise<string> {
 
 /**
  * Checks the version at which a new cluster starts. Call this before the node stores the cluster: afterward,
- * the version is fixed, and correcting `holdVersion` would not help.
+ * the version is fixed, and correcting `holdVersion`, the option that caps it, would not help.
  * @throws OptionsError if this node would create the cluster at an earlier version than its state has
  */
 export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster): void {
@@ -78,8 +75,8 @@ export async function bootstrap(
 async function verifyInitialState(parts: Parts, handshake: Handshake): Promise<void> {
   const { applier, identity } = parts
   const expected = identity.cluster?.initialState ?? null
-  // There is nothing to check if no states were compared, or if an on-disk state machine's database already
-  // holds this node's records.
+  // There is nothing to check if no states were compared, or if an on-disk state machine's database shows
+  // that this node has already stored its initial state.
   if (expected === null || applier.database?.isInitialized === true) return
   const actual = handshake.initialState ?? (await describeInitialState(applier))
   if (actual !== expected) {

@@ -39,7 +39,7 @@ export interface ValidRecord {
   readonly span: RecordSpan
   /** A view of the scanner's window. Copy the parts that are kept for long. */
   readonly payload: Uint8Array
-  /** The XOR mask that the payload has on disk. `payload` is already unmasked. */
+  /** The XOR mask that prevents all-zero sectors, which would look unwritten. `payload` is unmasked. */
   readonly mask: number
 }
 
