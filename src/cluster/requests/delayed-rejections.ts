@@ -17,7 +17,7 @@ interface Parts {
 
 /** The delay that each refused request adds. It is several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
-/** The longest delay, as a share of `maxBacklogMs`. */
+/** The longest delay, as a share of `maxBacklogMs`, the target time for applying a submitted command. */
 const maxDelayShare = 0.25
 
 export class DelayedRejections {

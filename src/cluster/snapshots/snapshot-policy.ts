@@ -57,7 +57,7 @@ export class SnapshotPolicy {
     return (this.#isRequested || this.#costReaches(1, lastSize)) && this.#mayRetry()
   }
 
-  /** Returns whether the replay cost is twice what makes a snapshot due, and no retry is being delayed. */
+  /** Like `isDue` at twice the replay cost, ignoring requests. A clean stop may wait for such a snapshot. */
   isOverdue(lastSize: number): boolean {
     return this.#costReaches(2, lastSize) && this.#mayRetry()
   }
@@ -131,7 +131,6 @@ export class SnapshotPolicy {
     }
   }
 
-  /** Delays the next attempt after a failure. */
   delayRetry(earlierFailures: number): void {
     const { clock, electionTimeoutMs } = this.#options
     this.#retryAt = clock.now() + retryDelayMs(electionTimeoutMs, earlierFailures)

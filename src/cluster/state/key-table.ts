@@ -1,12 +1,12 @@
 /**
  * A replicated table of idempotency keys with their results, which evicts the oldest keys first.
- * `idempotency-keys.ts` keeps two such tables. All times are the cluster's elapsed time.
+ * All times are elapsed time: how long the cluster has run, by monotonic clocks.
  *
- * Keys are appended to blocks in their stored form, and each block is one record (`records.ts`). A snapshot
- * therefore encodes nothing, and handles one record for dozens of keys.
+ * Snapshots and on-disk state machines store the table as key-value records. Keys are appended to blocks in
+ * their stored form, and each block is one record, so a snapshot encodes nothing and handles few records.
  *
- * If a key of a block has a digest (`command-digest.ts`), a second record holds the block's digests. They do
- * not count toward any limit, so the same keys are evicted at every format level.
+ * To tell a retry from another command, a key has its command's CRC and, in newer formats, a SHA-256 digest.
+ * A second record holds a block's digests. They count toward no limit, so all formats evict the same keys.
  *
  * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
  * keys back. That changes no outcome, because each lookup is preceded by `evict`, which removes them again.
@@ -215,7 +215,6 @@ function sizeOf({ offsets }: Block, i: number): number {
   return (offsets[i + 1] as number) - (offsets[i] as number)
 }
 
-/** Returns the key of the record that holds a block's digests. */
 function digestsName({ name }: Block): string {
   return `digests/${name}`
 }

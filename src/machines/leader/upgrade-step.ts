@@ -1,6 +1,7 @@
 /**
- * Evaluates the command `upgradeStep` for draft.ts. The command takes one step to bring a machine's data up
- * to date with the leader's release. replica/due-work.ts chooses the step, and describes each type.
+ * Runs the command `upgradeStep`, which takes one step to bring a machine's data up to date with the leader's
+ * release of the application. It runs on the draft, the leader's state including unapplied changes, and
+ * returns an effect: the changes and the result, which the log stores instead of the command.
  *
  * The result is `initialized` if the step has stored the initial values from `state()`, the result from
  * migration-step.ts if it has run a migration, and otherwise `idle`.
@@ -25,13 +26,13 @@ export function runUpgradeStep(draft: DraftState, instance: Instance, entry: App
     case 'initialize':
       return initialize(draft, instance, entry)
     case 'discard':
-      // Drops the staged copy of the store, which an abandoned migration was converting.
+      // A migration converts a staged copy of the data. This drops the copy of an abandoned migration.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', [], []]))
     case 'record-version':
-      // A staged copy is discarded here too, because it would not have the new version.
+      // Records that the data needs no migration up to this version. A staged copy would lack that record.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', versionWrites(step.version), []]))
     case 'record-declaration':
-      // Records the fields of this release's `state()`, for comparison with the next release.
+      // Records the fields of this release's `state()`, to detect changes that need a migration later.
       return draft.apply(instance, toCandidate(idle, [name, 'write', step.writes, []]))
     case 'migrate':
       return draft.apply(instance, migrate({ draft, instance, entry, due: step.migration }))

@@ -113,7 +113,10 @@ export class WriteGroup implements PendingRecord {
     this.mayUseReserve &&= change.mayUseReserve
   }
 
-  /** Call this just before writing. Adds the latest compaction and the drops of the obsolete segments. */
+  /**
+   * Call this just before writing. Adds the latest compaction, and a `drop` for each obsolete segment file,
+   * so that recovery does not treat it as lost.
+   */
   seal(hasCompaction: boolean, dropped: readonly Segment[]): void {
     const { walIndex, compacted } = this.#log
     this.hasCompaction = hasCompaction
@@ -125,8 +128,8 @@ export class WriteGroup implements PendingRecord {
   }
 
   /**
-   * Adds a `state` operation, which holds the whole `LogState`, if the record changes that state. The segment
-   * then does not depend on earlier ones.
+   * Adds a `state` operation (the log's hard state, bounds and metadata), if the record changes that state.
+   * The segment then does not depend on earlier ones.
    */
   prepareForNewSegment(): void {
     const { walIndex, compacted } = this.#log
@@ -157,7 +160,6 @@ export class CommitQueue {
     this.#current = new WriteGroup(log)
   }
 
-  /** The group that accepts new changes. */
   get current(): WriteGroup {
     return this.#current
   }
@@ -193,7 +195,6 @@ export class CommitQueue {
     return group
   }
 
-  /** Keeps the buffer of a written group for the next one. */
   reuse({ bytes }: WriteGroup): void {
     if (bytes.capacity > maxReusedCapacity) return
     bytes.clear(recordHeaderSize)
