@@ -1,4 +1,9 @@
-/** The message codec, and the mapping between `PeerMessage` and the fields of raftpb.Message. */
+/**
+ * Maps messages to raftpb.Message, with these extensions: `fingerprint` and `incarnation` identify the
+ * sender's cluster and process, `session` exposes responses from before a follower was re-added, `priority`
+ * ranks candidates, `committed` is the sender's last committed entry, and `requireQuorum` rules out a lease
+ * read.
+ */
 
 import { isRaftError, OptionsError } from '../base/errors.ts'
 import { isUint } from '../base/validate.ts'
@@ -207,7 +212,7 @@ const localTypeNames: ReadonlyMap<number, string> = new Map([
 /** The context that marks a vote request as part of a leadership transfer. */
 const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.charCodeAt(0))
 
-/** Maps a message to raftpb fields. Zero values are present or absent exactly as in etcd. */
+/** Zero values are present or absent exactly as in etcd. */
 function toWire(m: TransportMessage): WireMessage {
   // An untyped caller may pass any `type`, including an inherited property name such as `toString`.
   const number: unknown = typeNumbers[m.type]
@@ -294,12 +299,12 @@ function setCommitted(wire: WireMessage, committed: EntryId | null): void {
   wire.committedTerm = committed.term
 }
 
-/** Wraps a read context in an entry, which is how raftpb carries it. */
+/** raftpb carries a read context in an entry. */
 function contextEntry(context: Uint8Array): readonly ProposedEntry[] {
   return [{ type: 'EntryNormal', data: context }]
 }
 
-/** Maps raftpb fields to a message. Throws for a local or unknown message type. */
+/** Throws for a local or unknown message type. */
 function fromWire(wire: WireMessage): PeerMessage {
   const type = typeNames.get(wire.type) as PeerMessage['type'] | undefined
   if (type === undefined) throw messageTypeError(wire.type)

@@ -1,4 +1,4 @@
-/** Reads and checks the whole file of an import, in any of its formats. */
+/** Reads and checks the whole file of an import: the output of `map export`, or a dump of etcd or Consul. */
 
 import { backupMagic } from '../../cluster/snapshots/backup-format.ts'
 import type { Invocation } from '../command.ts'
@@ -12,12 +12,14 @@ import type { PendingChange, RemoteMap } from './remote-map.ts'
 
 export interface ImportFile {
   readonly changes: ReadonlyMap<string, PendingChange>
+  /** Counts a dump's keys that are skipped or imported in part, such as etcd's leased keys. */
   readonly omissions: Omissions
   /**
-   * The other maps from which the file was exported. Empty without `--overwrite`, which alone can lose data.
+   * The other maps from which the file was exported. They suggest a wrong file, so the operator must confirm.
+   * Empty without `--overwrite`, which alone can lose data.
    */
   readonly otherMaps: readonly string[]
-  /** Present only for `--prune`. The file then has all keys that the map is to have under this prefix. */
+  /** Present only for `--prune`, which deletes the keys under this prefix that the file lacks. */
   readonly prunedPrefix?: string
 }
 

@@ -1,6 +1,7 @@
 /**
- * Evaluates the command `fireTimers` for draft.ts. The command fires a batch of due timers, of any machines.
- * Each handler runs as a transaction of its own, and adds one change to the effect of the batch.
+ * Evaluates the command `fireTimers`, which fires a batch of due timers, of any machines. Each handler runs
+ * as a transaction of its own on the draft, the leader's state including the commands in flight. It adds one
+ * change to the batch's effect, which the log stores in place of the command.
  */
 
 import { withoutFix } from '../../common/api/errors.ts'
@@ -26,11 +27,10 @@ const maxLoggedKeyLength = 100
 
 interface Batch {
   readonly changes: Change[]
-  /** The machines in which a handler has failed. */
   readonly failed: Set<Instance>
   /**
-   * The machines in which a handler has read the batch's `revision`. That handler may use the revision as an
-   * id, so the other timers of its machine must wait for another batch.
+   * The machines in which a handler has read `revision`, the command's unique number. That handler may use it
+   * as an id, so the other timers of its machine must wait for another batch.
    */
   readonly usedRevision: Set<Instance>
 }

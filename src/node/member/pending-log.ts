@@ -11,14 +11,15 @@ export interface PendingJoin {
   save(metadata: Metadata): Promise<void>
   /** Creates the log on disk. */
   create(cluster: NonNullable<Metadata['cluster']>): Promise<AsyncStorage>
-  /** Durably deletes the saved metadata. A later repair would otherwise reuse an id that has voted. */
+  /** Durably deletes the saved metadata. A later rejoin would otherwise reuse an id that has voted. */
   finish(): Promise<void>
 }
 
 /**
- * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission,
- * and then delegates to a log on disk. That is safe because, before that write, the node has stored only its
- * identity, and has neither voted nor acknowledged an entry.
+ * Returns the log of a node that rejoins its cluster under a new id, because its log is damaged or lost. The
+ * new log stays in memory until the node records that the cluster has admitted it, so a failed join keeps the
+ * old data. That is safe because, until then, the node has stored only its identity, and has neither voted
+ * nor acknowledged an entry.
  */
 export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const memory = toAsyncStorage(new MemStorage())

@@ -1,8 +1,8 @@
 /**
- * Decides whether request-order.ts may send its next request for a lock. A **blocker** is a promise that must
- * settle first, usually the answer to an earlier request. Requests of one **kind**, such as shared requests,
- * may reach the log in any order. If all blockers are answers to requests of one kind, they therefore do not
- * hold back further requests of that kind.
+ * Holds back a process's requests for a lock, so that they reach the log in the order of its calls. A
+ * **blocker** is a promise that must settle first, usually the answer to an earlier request. Requests of one
+ * **kind**, such as shared requests, may reach the log in any order, so their answers do not hold back
+ * further requests of that kind.
  */
 
 /** An opaque value, which is only compared with `===`. */
@@ -13,7 +13,6 @@ export class Blockers {
   /** The kind that all blockers have in common, if there is one. */
   #commonKind: Kind | undefined
 
-  /** Returns whether a request of this kind must wait. */
   holdBack(kind: Kind): boolean {
     return this.#count > 0 && kind !== this.#commonKind
   }
