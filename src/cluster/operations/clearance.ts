@@ -2,7 +2,8 @@
  * Asks the leader for a clearance: its confirmation that a change in this member's state does not endanger
  * the quorum. `autopilot.ts` answers. There are three kinds:
  *
- * - `start`: the leader is not about to promote this member, so it may become ready.
+ * - `start`: the leader is not about to promote this member, so it may report that it is ready. Otherwise a
+ *   rolling update would stop the next voter before the promotion.
  * - `leave`: this member no longer votes.
  * - `eviction`: the leader has taken this member out of the configuration.
  */
@@ -31,7 +32,6 @@ export async function awaitClearance(
   onDenied: () => void = () => {},
 ): Promise<void> {
   const { id: self, clock, heartbeatIntervalMs, electionTimeoutMs } = config
-  // `ask` records the responses in these variables, and `askUntilCleared` acts on them.
   let isCleared = false
   let removedError: RefusedError | null = null
   // The latest request. A late response to an earlier request updates only that request's object, so it
@@ -56,7 +56,7 @@ export async function awaitClearance(
     tasks.wake()
   }
 
-  // Polled during the wait. Asks again if the leader has changed or a retry is due.
+  // Polled during the wait.
   const askUntilCleared = (): boolean => {
     if (isCleared) return true
     if (removedError !== null) throw removedError

@@ -50,9 +50,8 @@ import type { Applied } from '../state/command-executor.ts'
 import type { Queued } from './proposal-queue.ts'
 import type { WindowSlot } from './proposal-window.ts'
 
-/** The states of a proposal, each with the states that may follow it. */
 const nextStates = {
-  /** In the queue. Waits for a leader, and for room in the window. */
+  /** Waits for a leader, and for room under the limit on work in flight (the window). */
   queued: ['submitted', 'settled'],
   /** The leader has appended the proposal, or may have. */
   submitted: ['settled', 'queued', 'delayed', 'awaiting-migration'],
@@ -86,7 +85,7 @@ export interface Submission {
 
 export interface Proposal extends Waiter, Queued {
   readonly id: number
-  /** The encoded envelope. */
+  /** The operation and its proposer, encoded for the log. */
   data: Uint8Array
   /**
    * Whether applying the proposal twice is harmless, so that the proposal may be resubmitted while an earlier

@@ -1,6 +1,6 @@
 /**
- * Records: the key-value form in which snapshots and on-disk state machines store the system state
- * (`system-state.ts`).
+ * Records: the key-value form in which snapshots and on-disk state machines store the node's own replicated
+ * state, such as the membership and the sessions (`system-state.ts`).
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
@@ -14,18 +14,19 @@ export type RecordChanges = Map<string, Uint8Array | null>
 export const ownerKey = 'owner'
 
 /**
- * The part of each key before its first slash.
+ * The part of each key before its first slash. A revision is a command's position. An effect is a command's
+ * outcome, which the leader logs in its place. It is applied only if it follows `head`.
  *
  * | Type                | Value                                                                          |
  * |---------------------|--------------------------------------------------------------------------------|
  * | `applied`           | Varints: last applied index and term, timestamp, elapsed time, revision        |
  * | `membership`        | JSON (`membership.ts`)                                                         |
  * | `version`           | The version of the application in decimal, if it is above 1                    |
- * | `formatLevel`       | The format level in decimal, if it is above 1                                  |
+ * | `formatLevel`       | The version of quorate's formats in decimal, if it is above 1                  |
  * | `head`              | JSON: the term and the counter of the last applied effect, if there is one     |
  * | `session`, `result` | Client sessions (`session-table.ts`)                                           |
  * | `outcomes`, `keys`  | Blocks of idempotency keys (`idempotency-keys.ts`, `key-table.ts`)             |
- * | `digests`           | From format level 2 on, the digests of the block named by the rest of the key  |
+ * | `digests`           | From format level 2 on, the SHA-256 of each command in the block named         |
  */
 const recordTypes = /* @__PURE__ */ new Set([
   ownerKey,

@@ -38,9 +38,9 @@ type RowOf<State, Name> = State extends unknown
  * If the migration throws or exceeds the quota, the data stays as it was, and the machine's `problem` in
  * `node.metrics().machines` is `migration-failed`. If a step was only too slow, the leader tries again by
  * itself, at intervals that double. A migration also fails if it forgets to move a renamed field or to set a
- * new property, and the machine then refuses its calls even with `minVersion`. If an earlier migration of the
- * same release has completed, the initial value of each new field that the earlier migration has used is
- * already stored, and only a migration can change that value.
+ * new property, and the machine then refuses its calls even if `minVersion`, the earliest version that its
+ * code handles, covers the old data. If an earlier migration of the same release has completed, the initial
+ * value of each new field that it has used is already stored, and only a migration can change that value.
  *
  * A timer keeps its key through a migration. If the keys of the rows change, move the timers in a step, with
  * `clearTimer` and `setTimer`. A step cannot read a timer's deadline, so store each deadline in its row.

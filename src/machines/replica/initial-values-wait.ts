@@ -1,7 +1,7 @@
 /**
- * Makes a query wait, at most once per term, until the leader has stored the initial values of its machine.
- * The member that runs the query proposes the command that stores them. If each member used its own initial
- * values, a random value such as a signing key would differ between linearizable reads.
+ * Makes a query wait, at most once per term, until the leader has stored the initial value of each field of
+ * its machine's state. The member that runs the query proposes the command that stores them. If each member
+ * used its own values, a random one such as a signing key would differ between linearizable reads.
  *
  * If a field is still missing after the command, the leader's release lacks that field, and the member uses
  * its own initial value for that term.

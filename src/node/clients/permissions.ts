@@ -33,6 +33,7 @@ const neededAccess: Readonly<Record<Request['type'], Access | null>> = {
   open: null,
   openSession: null,
   closeSession: null,
+  // Asks where a new watcher starts.
   position: 'read',
   watch: 'read',
   query: 'read',
@@ -94,7 +95,7 @@ export class Permissions {
       const machine: unknown = Array.isArray(argument) ? argument[0] : undefined
       assertAccess(machine, access)
       if (type !== 'command') return
-      // The outcome of a fenced command shows who holds a lock.
+      // A fence is the condition that a lock is still held, so the command's outcome shows who holds it.
       if (condition !== undefined) assertAccess(grantorOf(condition), 'read', ', which a fence needs')
       checkCallOptions({ idempotencyKey })
       if (idempotencyKey !== undefined)
@@ -104,9 +105,9 @@ export class Permissions {
 
   /**
    * All machines and callers share the idempotency keys. A key is stored with a digest of its command, but
-   * before `digestFormatLevel` only with a CRC-32. Any command with a matching CRC-32 then gets the stored
-   * result. With the key of another caller, a client could then read that caller's result, or make that
-   * caller's command pass for a retry.
+   * only with a CRC-32 until the cluster's formats reach version `digestFormatLevel`. Any command with a
+   * matching CRC-32 then gets the stored result. With the key of another caller, a client could then read
+   * that caller's result, or make that caller's command pass for a retry.
    *
    * A key without a digest must therefore start with the client's name. That also lets the client retry its
    * own commands from before the activation of digests. The member must not add the prefix itself: a retry
@@ -132,9 +133,9 @@ export class Permissions {
   }
 
   /**
-   * Logs a refusal, and returns its error. The error is not a `RefusedError`, which locks, jobs and `follow`
-   * would retry forever. Nor is it a `CommandRejectedError`, which would imply that no earlier attempt was
-   * applied.
+   * Logs a refusal, and returns its error. The error is not a `RefusedError`, which locks, jobs and a map's
+   * `follow` would retry forever. Nor is it a `CommandRejectedError`, which would imply that no earlier
+   * attempt was applied.
    * @param fields - are added to the error. They lack `applied` if the command may have been applied earlier
    */
   #refuse(client: string, need: string, fix: string, fields: object = { applied: 'no' }): RaftError {

@@ -15,7 +15,8 @@ const volatileFileSystems: Readonly<Record<number, string>> = {
 
 /**
  * Returns a warning if `path`, which is in the member's directory, is on a volatile file system.
- * @throws OptionsError instead if the member uses a non-loopback address (`isRemote`)
+ * @throws OptionsError instead if the member uses a non-loopback address (`isRemote`), which suggests
+ * production
  */
 export function checkDirectory(
   { name, directory }: DirectoryOptions,

@@ -7,7 +7,8 @@ import { FrameReader, FrameType, maxDescriptionBytes } from './framing.ts'
 /**
  * Asks the node at `address` to describe its cluster, over a new connection. Resolves with the result of that
  * node's `describe` handler. Any of the signals cancels the request.
- * @param stream - An `invitation` also passes this node's address to the handler.
+ * @param stream - An `invitation` also passes this node's address to the handler, so that an empty node can
+ * join this one.
  */
 export function discover(
   context: TransportContext,

@@ -11,7 +11,7 @@
  * a large value              its encoding, as bytes        the same bytes
  * ```
  *
- * A small value whose encoding has an attachment (common/encoding/encoded.ts) is treated like a small byte
+ * A small value that is encoded as bytes, because it contains a long byte array, is treated like a small byte
  * array. A packed value that is a byte array is always an encoding. `pack` and `unpack` convert between the
  * first two forms, and `toStored` and `fromStored` between the last two.
  */
@@ -113,12 +113,10 @@ function isLarge(packed: unknown): packed is Uint8Array {
   return isBytes(packed) && packed.length >= largeLength
 }
 
-/** Returns the encoding in which a packed value is stored. */
 export function toStored(packed: unknown): Encoded {
   return isLarge(packed) ? packed : encodeRow(unpack(packed))
 }
 
-/** Returns a stored value as a packed one. */
 export function fromStored(encoded: Encoded): unknown {
   if (typeof encoded !== 'string') return encoded
   const value = parseValue(encoded)
