@@ -34,9 +34,7 @@ const defaultWaitMs = 10_000
 const pollIntervalMs = 100
 
 export class Client {
-  /** The entries of `--endpoints`. */
   readonly endpoints: readonly [string, ...string[]]
-  /** The value of `--timeout`. */
   readonly timeoutMs: number | undefined
   readonly signal: AbortSignal
   readonly #context: TransportContext
@@ -59,7 +57,7 @@ export class Client {
   }
 
   /**
-   * Sends a request. Yields the parts of a download, and returns the result.
+   * Sends a request. Yields the parts of its download (a backup), if any, and returns the result.
    * @throws CommandError if the member responds with an error
    * @throws TransportError or CommandError if it does not respond
    */
@@ -79,6 +77,7 @@ export class Client {
         signal,
       )
     } catch (error) {
+      // Only the error of a change should warn that the request may have taken effect.
       throw isChange(request.type) ? error : toReadError(error)
     }
 

@@ -7,7 +7,8 @@
  *
  * 1. Endpoints: what the client's `endpoints` resolve to. An endpoint may be a load balancer.
  * 2. Member addresses: what the members use among themselves, which may not work from here.
- * 3. Sources: guesses at where a member is, for when its member address fails (see `MemberSource`).
+ * 3. Sources: the IP addresses from which members have connected to each other. They find a member that has
+ *    moved while DNS still returns its former address.
  *
  * The last two come from the *previous* connection, which served the client before this search. A new client
  * has no previous connection, and therefore only endpoints.
@@ -114,7 +115,6 @@ export class MemberSearch {
     this.problem = previous?.error ?? null
   }
 
-  /** Starts to dial each candidate, and looks for new candidates in rounds until the search is over. */
   async run(delayMs: number): Promise<void> {
     if (delayMs > 0) await this.#wait(delayMs)
     const resolved = deferred()
@@ -144,7 +144,7 @@ export class MemberSearch {
   }
 
   get #candidates(): string[] {
-    // A source is not needed if the client's cluster responds at the member's recorded address.
+    // A source is not needed if the client's cluster responds at the member address (`recorded`).
     const sources = this.#sources.filter(({ recorded }) => this.#findings.get(recorded) !== 'own-cluster')
     return [...this.endpoints, ...this.#memberAddresses, ...sources.map(({ address }) => address)]
   }
@@ -296,7 +296,6 @@ export class MemberSearch {
     return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
 
-  /** Waits until the connection has opened or failed, and then ends the search or records the finding. */
   async #awaitOutcome(connection: MemberConnection): Promise<void> {
     this.#connections.add(connection)
     await connection.opened.promise.catch(() => {})
@@ -331,9 +330,6 @@ export class MemberSearch {
     this.#record(address, 'other-cluster', refusal)
   }
 
-  /**
-   * Records a finding, updates `problem`, and ends the search if the findings show that it cannot succeed.
-   */
   #record(address: string, finding: Finding, error: Error): void {
     // An attempt can outlive its `#dialRepeatedly`. A new entry would make `run` skip the address.
     if (this.#findings.has(address)) this.#findings.set(address, finding)

@@ -2,6 +2,9 @@
  * One machine as this member's code defines it. A {@link Release} is computed when the member starts, and
  * never changes. The stored data may come from any other release of the application, so assess.ts compares
  * the two.
+ *
+ * A machine's `state()` returns its initial values, and its `initialVersion` is the last migration that those
+ * values already reflect. A new machine runs only the later migrations.
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -16,11 +19,13 @@ import { hasData } from './migrations.ts'
 export interface Release {
   readonly name: string
   readonly machine: ResolvedMachine
-  /** The member's option `droppedNames`. */
+  /** The machines and fields that this release drops on purpose, which therefore do not count as renamed. */
   readonly droppedNames: readonly string[]
-  /** The result of `state()`. */
   readonly initial: Store
-  /** Why this release must not initialize the machine. It is reported only if the machine has no data. */
+  /**
+   * Why this release must not initialize the machine: a skipped migration sets a timer, or a later one
+   * changes the initial values. It is reported only if the machine has no data.
+   */
   readonly startProblem: OptionsError | null
   /**
    * The fields whose initial values already have the result of a migration, each with the version of that
@@ -61,7 +66,10 @@ export function examineRelease(
   }
 }
 
-/** @throws OptionsError if the option `holdVersion` would keep the machine paused */
+/**
+ * @throws OptionsError if `holdVersion`, the latest version that the cluster may activate, is below
+ * `minVersion`, the earliest data that the machine understands. The machine would keep refusing its calls
+ */
 export function assertHoldVersion({ name, machine: { minVersion } }: Release, holdVersion: number): void {
   if (holdVersion >= minVersion) return
   const expected = `at least ${minVersion}, because the machine ${name} does not run on earlier data`

@@ -262,7 +262,6 @@ export class Incarnations {
     return 'challenger'
   }
 
-  /** Passes all incarnations in a hello to `#record`: the sender's own, and those that the sender accepts. */
   recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
     if (lineage[0] !== undefined) this.#record(peer, lineage[0])
     for (const [id, incarnation] of accepted) this.#record(id, incarnation)
@@ -279,7 +278,6 @@ export class Incarnations {
     this.#isAcceptedByPeer ||= seen?.token === this.#token
     const prevails = this.#conflictRule(peer, report)
 
-    // Merge the peer's choices for the other members.
     this.recordReport(peer, report)
     this.#adoptPrevailingChoices(report.accepted, prevails)
 
@@ -308,7 +306,8 @@ export class Incarnations {
    *
    * - If this node has a leader, only the leader's choice prevails, because a quorum works with the leader.
    * - Otherwise the choice of a peer that has a leader prevails.
-   * - If neither has a leader, the higher incarnation prevails, so that all members choose the same process.
+   * - If neither has a leader, a total order (`outranks`) decides, so that all members choose the same
+   *   process. It prefers more progress, then more starts, then the earlier start.
    */
   #conflictRule(peer: NodeId, { hasLeader }: IncarnationReport): ConflictRule {
     const { leader } = this
@@ -316,7 +315,6 @@ export class Incarnations {
     return (theirs, ours) => hasLeader || outranks(theirs, ours)
   }
 
-  /** Adopts the peer's choice for each member for which that choice prevails. */
   #adoptPrevailingChoices(acceptedByPeer: IncarnationList, prevails: ConflictRule): void {
     const { applier } = this.#parts
     for (const [id, theirs] of acceptedByPeer) {
@@ -393,7 +391,6 @@ export class Incarnations {
     await stored
   }
 
-  /** Shuts the node out again if the node was shut out before its restart. */
   resumeShutOut(): void {
     const { shutOutFor } = this.#parts.identity
     if (shutOutFor !== null) this.#enterShutOut(shutOutFor)

@@ -1,6 +1,9 @@
 /**
- * Runs the application's function for an attempt that runner.ts has been granted, and determines the
- * outcome. The first event that has an outcome decides. Each event aborts the function's signal.
+ * Runs one attempt: a call of a job's function for a **slot**, which is a time at which the job is due. The
+ * cluster grants the attempt to one process, under a lease that runner.ts renews. A `failed` attempt is
+ * repeated after a delay, and an `interrupted` one at once.
+ *
+ * The first event that has an outcome decides. Each event aborts the function's signal.
  *
  * ```text
  * Event                               Outcome                                 `Attempt.run` resolves
@@ -57,7 +60,7 @@ interface AttemptOptions {
    * with that run.
    */
   readonly graceMs: number
-  /** The signal of the attempt's `Renewal`. */
+  /** Aborted when the lease ends. */
   readonly leaseEnded: AbortSignal
 }
 
@@ -70,11 +73,9 @@ export interface AttemptResult {
 export class Attempt {
   readonly #context: ClientContext
   readonly #options: AttemptOptions
-  /** Its signal is the one that the function receives. */
   readonly #runController = new AbortController()
   /** Aborted when there is nothing left to wait for: the function has settled, or the node has stopped. */
   readonly #finished = new AbortController()
-  /** Is decided once, by the first of the events in the table above that has an outcome. */
   #result: AttemptResult | 'undecided' = 'undecided'
   /**
    * Whether `leaseEnded` has fired. The flag stays false if the lease expires while the function blocks the
