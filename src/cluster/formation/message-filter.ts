@@ -44,7 +44,10 @@ export class MessageFilter {
     this.#parts = parts
   }
 
-  /** Whether the node must drop its outgoing messages. */
+  /**
+   * Whether the node must drop its outgoing messages: it is shut out (see `screen`), or it leads with a
+   * stalled disk, and its heartbeats would prevent an election.
+   */
   get isSilent(): boolean {
     return this.#parts.lifecycle.shutOut !== null || this.#parts.succession.mustBeSilent
   }
@@ -86,7 +89,6 @@ export class MessageFilter {
   }
 
   /**
-   * Checks the sender of a request, and greets a sender that fails the check.
    * @throws RefusedError unless the sender of a request is part of this node's cluster, and is not a clone or
    * an old copy
    */

@@ -7,9 +7,9 @@ import { decodeText } from '../../codec/bytes.ts'
 import { type Encoded, prefixed } from '../../common/encoding/encoded.ts'
 
 /**
- * The revision of any row that an effect of format 4 has written, because such a row has only the value. A
- * replica that replays its log knows the true revision, but must not use it: a replica that starts from a
- * snapshot does not know it, and the two would disagree.
+ * The revision of a row that has only the value, as written by log entries in the older format 4. A replica
+ * that replays its log knows the true revision, but must not use it: a replica that starts from a snapshot
+ * does not know it, and the two would disagree.
  */
 const unknownRevision = 1
 const space = 0x20

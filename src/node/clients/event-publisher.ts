@@ -1,7 +1,8 @@
 /**
  * Pushes events to the watchers of one client. The watchers share one **window**, which limits the
  * unacknowledged events (event-window.ts), so that events cannot fill the connection and delay the responses
- * to calls. Events that do not fit stay in the history of their machine.
+ * to calls. Events that do not fit stay in their machine's history, a bounded list of recent events, in which
+ * each watcher has a position.
  */
 
 import {
@@ -66,7 +67,8 @@ export class EventPublisher {
 
   /**
    * @param version - the version of the client's definition of the machine
-   * @param since - extends the start from `options.after` back to the client's call of `watch`
+   * @param since - when the client called `watch`. The watcher also gets the events since then, even those
+   * before `options.after`
    * @throws OptionsError, PositionError, or RefusedError if the client has too many watchers
    */
   add(
@@ -156,7 +158,8 @@ export class EventPublisher {
     const indexes = new Map<StoredEvent, number>()
     const errors: Encoded[] = []
     let room = maxLength
-    // The length of large events beyond `maxEventWeight`, which does not count as weight (event-window.ts).
+    // The window also limits the number of events, by counting each as at most `maxEventWeight` long. This is
+    // the length that it leaves uncounted.
     let excessLength = 0
     // The iterator of a set also visits the ids that are added again.
     for (const id of this.#behind) {

@@ -29,7 +29,10 @@ export class Suspension {
     this.#parts = parts
   }
 
-  /** `null` unless the member is suspended. A split has priority, because it also ends the held locks. */
+  /**
+   * `null` unless the member is suspended. A split has priority, because it also ends the held locks, which
+   * the old cluster may grant too.
+   */
   get cause(): Cause | null {
     return this.#causes.split ?? this.#causes.diverged
   }

@@ -1,6 +1,7 @@
 /**
- * The warnings and errors that a runner (runner.ts) logs about its job. Every runner logs the changes of
- * the job's row, because the process that caused a change may have died. row.ts defines the terms.
+ * The warnings and errors of a runner, which drives a scheduled job in one process. A slot is a time at which
+ * the job is due. Every runner logs the changes of the job's replicated row, because the process that caused
+ * a change may have died.
  */
 
 import { describeCause } from '../../../base/errors.ts'
@@ -64,7 +65,10 @@ export class JobLog {
     this.#log('warn', `has no next slot, so it runs only if it is triggered; ${schedule}`)
   }
 
-  /** Logs that the job goes back in its schedule, because the clocks have gone back. */
+  /**
+   * Logs that the job continues from the present after the clocks have gone back, instead of waiting for them
+   * to pass its last slot.
+   */
   goesBack(job: Job, now: number): void {
     const slot = lastSlotOf(job)
     const cause = `its last slot is ${Math.round((slot - now) / 1000)} s in the future`
