@@ -11,7 +11,7 @@ import { jsonText, type Pages, printableJson, printPages } from './output.ts'
 import { RemoteMap } from './remote-map.ts'
 import { toTaggedJson } from './tagged-json.ts'
 
-/** The value is tagged JSON. */
+/** The value is JSON, with tags such as `{"$BigInt":"7"}` for other types. */
 type Change = MapChange<unknown> & Pick<RetainedEvent, 'timestamp' | 'revision'>
 
 /**

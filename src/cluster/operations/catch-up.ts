@@ -3,8 +3,8 @@
  *
  * Here, a member's vote is its place among the voters, and a vote moves when the leader promotes a learner in
  * place of a voter. A learner that is about to get a vote must not be ready yet, or a rolling update would
- * stop the next voter too early. The learner therefore stays in `awaiting-vote` until the leader grants the
- * clearance `start` (`clearance.ts`). The same applies to a member that is demoted after its start.
+ * stop the next voter too early. The learner therefore stays in `awaiting-vote` until the leader grants a
+ * clearance, which confirms that no promotion is due. The same applies to a member that is later demoted.
  */
 
 import { InvariantError } from '../../base/errors.ts'
@@ -44,8 +44,8 @@ export async function catchUp(parts: Parts): Promise<void> {
 }
 
 /**
- * Waits until the node has caught up. A node with the `name` option then updates its address in the
- * membership, and waits for any vote that is due to it.
+ * Waits until the node has caught up. A node with the `name` option manages its own membership, so it then
+ * updates its address, and waits for any vote that is due to it.
  */
 async function completeStart(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts

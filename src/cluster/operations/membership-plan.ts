@@ -10,7 +10,8 @@
  * - Removed: its id may never be used again.
  * - Evicted: it may return with its storage, under the same id and name.
  * - Replaced: it was removed because a node with its name and an empty storage has asked to join. Until that
- *   node is added, the old id is listed as rejoining, which delays an activation (`versions/rejoins.ts`).
+ *   node is added, the old id is listed as rejoining, which delays the activation of a new version,
+ *   because the node may not support it (`versions/rejoins.ts`).
  * - Revoked: it was removed, and its name may never be used again either.
  */
 
@@ -209,7 +210,6 @@ function step(changes: readonly ConfChangeSingle[], fields: ChangeContext = {}):
   return { change: { version: 2, transition: 'auto', changes, context }, promoted: [] }
 }
 
-/** Returns one change of the given type for each id. */
 function singleChanges(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
   return ids.map((nodeId) => ({ type, nodeId }))
 }

@@ -1,6 +1,10 @@
 /**
- * Turns the assessment of a machine (releases/assess.ts) into the error of a call. Commands and queries are
- * checked here before they run. A machine whose calls are refused is **paused**.
+ * Refuses a command or query unless this member's release (its code) and the caller understand the machine's
+ * data. A machine whose calls are refused is **paused**.
+ *
+ * The **data version** is that of the data's latest migration. Code understands the data from its
+ * `minVersion` to its `version`. A migration runs only once the cluster's `activeVersion` has reached it,
+ * which requires the support of all members.
  */
 
 import { RefusedError } from '../../common/api/errors.ts'
@@ -28,7 +32,7 @@ export function findRefusal(
   const assessment = instance.assess(rows.store, callerMinVersion)
   switch (assessment.state) {
     case 'servable':
-    case 'uninitialized':
+    case 'uninitialized': // The data only lacks a field's initial value.
       return null
     case 'new': {
       // The machine has no data yet. Its initial values pass through the migrations when they are created,
@@ -69,7 +73,7 @@ function failureEnding({ store }: Readonly<MachineRows>): string {
   return failureOf(store)?.isLate === true ? 'was too slow. The leader will try it again' : 'has failed'
 }
 
-/** A staged copy means that another attempt is running, so a recorded failure is out of date. */
+/** `staged` is the copy that a running migration converts. With one, a recorded failure is out of date. */
 function hasFailed({ store, staged }: Readonly<MachineRows>): boolean {
   return staged === null && failureOf(store) !== undefined
 }

@@ -81,7 +81,7 @@ export class PendingRequests {
     })
   }
 
-  /** Returns whether a request with this signal was sent after the ping with sequence number `ping`. */
+  /** Given the last answered ping, returns whether a request with this signal may still be in transit. */
   hasRequestAfterPing(signal: AbortSignal, ping: number): boolean {
     for (const request of this.#pending.values())
       if (request.signal === signal && request.lastPing >= ping) return true

@@ -25,7 +25,7 @@ export function observe(
   checkOptions(options, { signal: abortSignal, failIfStale: boolean })
   const { name } = election
   const { failIfStale = false } = options
-  /** The token of the leader last reported: `null` for no leader, and `undefined` before the first item. */
+  /** The fencing token of the leader last reported: `null` for none, `undefined` before the first item. */
   let reportedToken: number | null | undefined
 
   async function* readLeaders(signal: AbortSignal): AsyncGenerator<Leader | null, void> {
@@ -37,7 +37,7 @@ export function observe(
       yield* reportIfChanged((event as LeaderChange).leader)
   }
 
-  /** A stream that has restarted may read the leader that it has already reported. */
+  /** If the watch cannot resume, `readLeaders` restarts, and may read the leader that it has reported. */
   function* reportIfChanged(leader: Leader | null): Generator<Leader | null, void> {
     const token = leader?.token ?? null
     if (token === reportedToken) return
