@@ -22,8 +22,8 @@ import type { Start, Subscriber, Subscription } from './subscription.ts'
 /** How often a waiting watcher with `failIfStale` checks whether the client has lost its member. */
 const stalenessCheckMs = 500
 /**
- * A watcher is paused above this length. The limit exceeds `eventWindow`, because that many characters can
- * arrive at once, before even a fast consumer runs.
+ * A watcher is paused above this length. The limit exceeds `eventWindow`, the characters that a member may
+ * initially send unacknowledged, because those can arrive before even a fast consumer runs.
  */
 const maxQueuedCharacters = 2 * eventWindow
 
@@ -92,7 +92,7 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     else this.#start(options)
   }
 
-  /** Subscribes for the first time, normally after a `position` request, for which the member catches up. */
+  /** Subscribes for the first time, normally after asking the member for its present position. */
   #start(options: WatchOptions): void {
     const { calls, subscription, link } = this.#source
     const { machine, request } = this.#subscriber
@@ -100,15 +100,15 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     // With this hidden option, the watchers of the built-in machines skip that request.
     if (withoutBarrier in options) return this.#subscribe(after === undefined ? 'applied-state' : { after })
 
-    // A move to another member could make the watcher fail, so the client stays with its member. The built-in
-    // machines do not need that, because they replace a watcher that has failed.
+    // Keep the client from leaving a healthy member: the watcher fails if its next event is dropped from the
+    // history while the client reconnects. The built-in machines replace a failed watcher instead.
     subscription.pin(this.ended)
 
     // Without `after`, the stream starts at the member's present position. Other processes may cause events
     // before the member responds, so `since` extends the stream backward to this moment.
     const since = after === undefined ? link.callTime() : undefined
-    // The member catches up before it responds. That is needed even with `after`, which may come from a
-    // member that is ahead of the client's member.
+    // The member catches up with the leader before it responds. That is needed even with `after`, which may
+    // come from a member that is further ahead.
     calls
       .call({ ...request, type: 'position' }, [machine], { signal: this.ended, timeoutMs: Infinity })
       .then((present) => this.#subscribe({ after: after === undefined ? (present as string) : after, since }))

@@ -51,6 +51,7 @@ export class Ticker {
     const overdue = Math.floor((clock.now() - this.#lastTickAt) / tickMs)
     if (overdue <= 0) return
     this.#lastTickAt += overdue * tickMs
+    // The cluster ignores a node that is shut out, because its data was cloned or rolled back.
     if (!lifecycle.hasCore || lifecycle.shutOut !== null) return
     const limit = this.#maxOverdueTicks()
     for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()

@@ -2,7 +2,8 @@
  * The membership changes that a caller can request: their types, their validation, and the lookup of names.
  *
  * `MembershipChange` is public API, and a follower sends a `RequestedChange` to a leader that may run another
- * release, so both must stay compatible. No format level covers this code: applying an entry does not use it.
+ * release, so both must stay compatible. Applying an entry does not use this code, so a change here cannot
+ * make replicas diverge.
  */
 
 import { isNodeId, isObject } from '../../base/validate.ts'
@@ -13,7 +14,10 @@ import { validateConfState } from '../../core/validate.ts'
 import { isAddresses, isMemberName, isVoterCount } from '../api/members.ts'
 import { addressEntries, findMember, type Membership } from './membership.ts'
 
-/** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
+/**
+ * The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. The
+ * autopilot is the leader's policy that chooses the voters and evicts dead learners.
+ */
 export type MembershipChange<Reference = NodeId | string> =
   /**
    * Adds a node that was started with an `id`, by default as a voter. A voter joins as a learner and is
@@ -128,8 +132,8 @@ export function resolveChange(change: MembershipChange, membership: Membership):
   if ('promote' in change) return { promote: resolve(change.promote) }
   if ('update' in change) return { ...change, update: resolve(change.update) }
   if (!('remove' in change)) return change
-  // The name may belong to a former member (see `membership.ts`). Removing an evicted member keeps it from
-  // returning. Removing a member that has lost its storage cancels its pending rejoin.
+  // The name may belong to a former member. An evicted one, which was silent or has left, may return under
+  // its id unless it is removed. Removing one that has lost its storage cancels its pending rejoin.
   const former = [...membership.evicted, ...membership.rejoining].find(([, name]) => name === change.remove)
   return { remove: former?.[0] ?? resolve(change.remove) }
 }

@@ -1,11 +1,12 @@
-/** The options and items of `watch`. */
+/** The options and items of `watch`, which streams the events that a machine's commands emit. */
 
 /** Options of `watch`. */
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
    * @defaultValue the time of the call, even if the stream is iterated later. The stream includes every
-   * change that any process begins later, and may begin with changes from the two seconds before the call
+   * change that any process begins later. Because clocks differ, it may begin with changes from the two
+   * seconds before the call
    */
   readonly after?: string | undefined
   /** Selects the events with this key. An explicit `undefined` is an error. */
@@ -20,8 +21,9 @@ export interface WatchOptions {
    * election timeouts, so an election causes no error. A client throws after five seconds without a member
    * that serves it, which an election can exceed if `electionTimeoutMs` is raised.
    *
-   * If the member is already cut off when the stream starts, `follow` throws with the reason `timeout`
-   * instead. So does `watch` with a position that the member has not reached.
+   * If the member is already cut off when the stream starts, a map's `follow`, which first reads the map,
+   * throws with the reason `timeout` instead. So does `watch` with a position that the member has not
+   * reached.
    * @defaultValue false
    */
   readonly failIfStale?: boolean | undefined

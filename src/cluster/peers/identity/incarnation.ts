@@ -34,16 +34,15 @@ export type IncarnationList = readonly (readonly [id: NodeId, incarnation: Incar
  */
 export type Lineage = readonly Incarnation[]
 
-/** The part of a hello that identifies processes. */
+/** What two nodes exchange to agree on which incarnation of each member they accept. */
 export interface IncarnationReport {
-  /** The lineage of the sender's storage. */
   readonly lineage: Lineage
   readonly accepted: IncarnationList
-  /** Whether the sender is in contact with a leader, or is itself the leader. */
+  /** Whether the sender has a leader or is one. If so, its choices prevail at a recipient without one. */
   readonly hasLeader: boolean
   /**
    * The token of a process that claims to be a restart of the recipient, and that the sender has not
-   * accepted.
+   * accepted. A recipient that is still running raises its progress, which exposes that process as a copy.
    */
   readonly challenger: number | null
 }
@@ -65,7 +64,10 @@ export function includes(lineage: Lineage, seen: Incarnation): boolean {
   return own.generation > seen.generation || own.token === seen.token
 }
 
-/** A total order that prefers newer data, then more starts, then the earlier start. */
+/**
+ * Prefers newer data, then more starts, then the earlier start. The order is total, so that nodes without a
+ * leader all accept the same incarnation.
+ */
 export function outranks(a: Incarnation, b: Incarnation): boolean {
   const order =
     a.progress - b.progress || a.generation - b.generation || b.startedAt - a.startedAt || a.token - b.token
