@@ -12,7 +12,7 @@ const pauseFactor = 50
 const minPauseMs = 100
 const logIntervalMs = 10_000
 
-/** All times are in the cluster's `elapsed` time. */
+/** All times are the cluster's `elapsed`: how long it has run, by monotonic clocks. */
 export class RetryLimiter {
   /** No timer is retried before this time. Only `pause` changes it. */
   resumesAt = 0

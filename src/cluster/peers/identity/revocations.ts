@@ -29,8 +29,9 @@ export class Revocations {
   }
 
   /**
-   * Whether the list has at least the names that were revoked before this node was added. Having a membership
-   * is not enough, because the first snapshot of a new member may be as old as the cluster.
+   * Whether the list has at least the names that were revoked before this node was added, so that `has` can
+   * be trusted. Having a membership is not enough, because the first snapshot of a new member may be as old
+   * as the cluster.
    */
   get areKnown(): boolean {
     return this.#areKnown

@@ -1,6 +1,9 @@
 /**
  * Validates the arguments of the scheduler's commands, so that no caller can store a row that the members
  * cannot read.
+ *
+ * A slot is a time at which a job is due. A process moves a job along its schedule with a step, adds a claim
+ * to ask to run a slot, and may receive a grant. It contests a stored schedule that differs from its own.
  */
 
 import { isObject } from '../../../base/validate.ts'
