@@ -71,7 +71,6 @@ export function formatStatus(
   return lines
 }
 
-/** Returns the facts of the cluster, and the table of its members. */
 function describeMembers(view: Reached, members: readonly MemberStatus[]): string[] {
   const facts = [
     `Cluster ${view.clusterId}`,
@@ -93,7 +92,10 @@ function describeView({ name, endpoint, clusterId, leader, term, members }: Reac
   return wrap(`${name} at ${endpoint}: ${belief} in term ${term}; hears from ${heard}`, '- ')
 }
 
-/** Reports mixed versions of quorate, and a format level that can be activated. Neither is a finding. */
+/**
+ * Reports mixed versions of quorate, and a newer format level (the version of quorate's replicated formats)
+ * that the operator can put into effect. Neither counts as a problem.
+ */
 function describePackages(view: Reached, members: readonly MemberStatus[]): string[] {
   const lines: string[] = []
   const known = members.filter(({ packageVersion }) => packageVersion !== null)

@@ -1,7 +1,8 @@
 /**
  * Turns the members' reports and their liveness into what the leader needs to manage the membership: the
  * facts for `voter-plan.ts`, and the learners to evict. A report is what a member periodically tells the
- * others about itself. This module keeps no state.
+ * others about itself. The *autopilot* is the option with which the leader chooses the voters and removes
+ * dead learners by itself. A member is *leaving* if it departs for good.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -47,6 +48,7 @@ export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberR
   )
   return {
     voterCount: autopilot === null ? currentAndEligibleVoters.length : membership.voterCount,
+    // A failing voter is only a suspect until this timeout declares it dead.
     suspectsExpire: Number.isFinite(autopilot?.voterTimeoutMs),
     leader: self,
     members,

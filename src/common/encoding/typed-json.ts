@@ -18,7 +18,10 @@
  * | 6    | An object without a prototype | An object                                             |
  * | 7, 8 | `Uint8Array`, `Buffer`        | A string in base64, or `null` for the next attachment |
  *
- * No library is used, as it would replace neither the validation of writes (ADR 0022) nor `old-values.ts`.
+ * An attachment is a byte array that is stored beside the JSON text.
+ *
+ * No library is used, as it would replace neither the validation of writes (ADR 0022) nor the earlier
+ * format (`old-values.ts`).
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'
@@ -33,7 +36,7 @@ type Type = (typeof types)[number]
 const minAttachmentBytes = 256
 
 /**
- * @param root - the copy that `PlainData` has made, which this function changes
+ * @param root - a copy of the value, validated by `PlainData`, which this function changes
  * @param attachments - receives the long byte arrays. If it is `null`, they are written in base64
  */
 export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): unknown {

@@ -66,8 +66,8 @@ export function isExpected(expected: MemberProcess, actual: MemberProcess): bool
 }
 
 /**
- * Turns a failure at a source into a routine connection error. A revocation is kept, because only the
- * expected member reports a revocation.
+ * Turns a failure at a source into a routine connection error. A refusal of this process's certificate as
+ * revoked is kept, because only the expected member reports that.
  */
 export function asUnreachable(label: string, error: TransportError): TransportError {
   if (!error.isPermanent || error.isRevocation === true) return error

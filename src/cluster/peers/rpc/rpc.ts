@@ -67,8 +67,9 @@ export interface ProposeResponse {
 }
 
 /**
- * Responds once the recipient could take over as leader from the sender. The fields are the sender's applied
- * index, the index of its configuration, and the cluster's elapsed time.
+ * Responds once the recipient could take over as leader from the sender. `index` is the sender's applied
+ * index. The recipient cannot campaign until it has applied the configuration at `confIndex`. `elapsed` is
+ * how long the cluster has run, which the next leader continues to count.
  */
 export interface ReadyToLeadRequest {
   readonly type: 'readyToLead'
@@ -89,14 +90,14 @@ export type Clearance = (typeof clearances)[number]
 export type RpcRequest = RequestFields & { readonly id?: RequestId }
 
 type RequestFields =
-  /** Asks what has become of the request with this `id`. `term` is {@link leaderTermOf} that request. */
+  /** Asks what has become of the unanswered request `id`. `term` is {@link leaderTermOf} that request. */
   | { readonly type: 'poll'; readonly id: RequestId; readonly term: Term | undefined }
-  /** Lets two nodes compare their identities. */
+  /** Lets two nodes check that they belong to the same cluster. */
   | { readonly type: 'hello'; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
   | {
       readonly type: 'join'
-      /** The fingerprint of the cluster that the sender wants to join. */
+      /** A checksum that identifies the cluster to join. */
       readonly cluster: number
       readonly name: string
       readonly address: string

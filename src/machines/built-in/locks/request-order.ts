@@ -1,7 +1,8 @@
 /**
  * Grants the calls of one process for one lock in the order in which they were made, as the Web Locks API
  * does. A **call** is a call of `request` or `acquire` in client.ts. For each call, this file sends a
- * **request** to the cluster's queue, with a command named **claim** (see table.ts).
+ * **request** to the cluster's queue, with a command named **claim** (see table.ts). A request with a `limit`
+ * is for a semaphore with that many holders.
  *
  * **Sending.** Concurrent commands may reach the log in any order. A request is therefore held back until the
  * earlier requests of another **kind** (see {@link kindOf}) have been answered. For the calls shared, shared,
@@ -34,7 +35,7 @@ import { maxRequestsPerLock, tooManyWaitersError } from './table.ts'
  * ```text
  * State       `request`  In `#unsent`  Waits for
  * ----------  ---------  ------------  -------------------------------------------------------------
- * unsent      null       yes           the blockers (blockers.ts)
+ * unsent      null       yes           its blockers, usually the answers to earlier requests
  * sent        set        no            the outcome of its request
  * giving way  null       no            the earlier calls with `ifAvailable` that it has overtaken
  * ```
@@ -53,7 +54,6 @@ interface SentRequest {
   answer?: Promise<unknown>
 }
 
-/** The calls of one process for one lock. */
 export class RequestOrder {
   /** Oldest first. */
   readonly #calls = new Set<Call>()
@@ -65,8 +65,8 @@ export class RequestOrder {
   readonly #blockers = new Blockers()
   #isStopping = false
   /**
-   * The highest token that an exchange (rule 1) has passed to an earlier call. A grant with a lower token is
-   * given back, as under rule 2.
+   * The highest fencing token that an exchange (rule 1) has passed to an earlier call. A grant with a lower
+   * token is given back, as under rule 2.
    *
    * For example, the request of A is granted with the token 5, but the response is delayed, and the lock is
    * released by force. The request of B is granted with 7, so A and B exchange their requests. Without
@@ -251,7 +251,7 @@ export class RequestOrder {
     return earlier
   }
 
-  /** Removes a call from the order, and returns its outcome for the caller to settle. */
+  /** The caller must settle the returned outcome. */
   #remove(call: Call): Call['outcome'] {
     this.#unsent.delete(call)
     const wasPending = this.#calls.delete(call)
