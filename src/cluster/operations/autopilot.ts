@@ -1,8 +1,9 @@
 /**
- * The leader's management of the membership (ADR 0016). The autopilot carries out the plan of
- * `voter-plan.ts`, evicts dead learners, and answers the requests for a clearance: a member's permission to
- * become ready, or to leave. A member that leaves asks for `leave` until it no longer votes, and then for its
- * `eviction` (`clearance.ts`).
+ * The leader's management of the membership (ADR 0016). The autopilot changes the voters to those that
+ * `voter-plan.ts` chooses, evicts learners that have stopped responding, and answers the requests for a
+ * clearance: a member's permission to report that it is ready, or to leave. Readiness waits for a pending
+ * promotion, because a rolling update would otherwise stop the next voter too early. A member that leaves
+ * asks for `leave` until it no longer votes, and then for its `eviction` (`clearance.ts`).
  *
  * The autopilot works in rounds, one at a time. A round first confirms the leadership and the configuration,
  * then asks every live member for a new report of its health, and only then plans. Earlier reports are not
@@ -84,7 +85,7 @@ export class Autopilot {
     return answer
   }
 
-  /** Returns the answer of the next round. Equal requests share one answer. */
+  /** Equal requests share the next round's answer. */
   #enqueue(member: NodeId, clearance: Clearance): Promise<boolean> {
     const queued = this.#requests.find((one) => one.member === member && one.clearance === clearance)
     const request = queued ?? { member, clearance, answer: deferred<boolean>() }
@@ -192,8 +193,8 @@ export class Autopilot {
   }
 
   /**
-   * Makes `next` the voters. Without `next`, transfers leadership to one of the plan's `successors`, if there
-   * are any. Returns whether the voters changed.
+   * Makes `next` the voters. Without `next`, transfers leadership to one of the `successors`, which the plan
+   * names if this leader is to lose its vote. Returns whether the voters changed.
    */
   async #moveVotes({ next, successors }: VoterPlan, confIndex: LogIndex): Promise<boolean> {
     const { log, autopilot } = this.#parts.config

@@ -1,6 +1,6 @@
 /**
- * Chooses the index and term at which a restored or recovered cluster continues. The revision continues at
- * that index too.
+ * Chooses the index and term at which a cluster continues after a restore from a backup, or a recovery from a
+ * surviving node. The revision, which numbers the commands, continues at that index too.
  *
  * The old cluster kept running after the backup, or after the surviving node fell behind, and handed out its
  * revisions and terms as fencing tokens. If the new cluster used the same numbers again, a resource would

@@ -5,8 +5,9 @@
  *
  * A node also stores a version with its identity, outside the log, so that earlier code is refused at a start
  * or a join without replaying the log. The node normally raises this stored version before it applies an
- * activation. If the log holds the effects of commands (`api/effects.ts`), an activation can be reverted
- * until a migration has completed, so the node raises the stored version only then.
+ * activation. If the log holds effects, the state changes that the leader has computed from commands, an
+ * activation can be reverted until a migration has converted the data, so the node raises the stored version
+ * only then.
  *
  * The format level is a separate number, which describes quorate's own entries and snapshots. It also has a
  * value in effect, a stored value and a supported value, but it is never reverted.
@@ -54,7 +55,7 @@ export class VersionChanges {
 
   /**
    * Returns the highest version that may stay in effect in `term` before the members have confirmed again
-   * that they support it. See {@link Upgrade.confirmedVersion}.
+   * that they support it, since one may have been rolled back.
    */
   confirmedVersion(term: Term): number {
     return this.#upgrade?.confirmedVersion(term) ?? Infinity
@@ -93,7 +94,10 @@ export class VersionChanges {
     return version < state.version ? this.#enter(state, version) : undefined
   }
 
-  /** Makes `version` the version in effect, and calls `migrate`. The change takes one revision. */
+  /**
+   * Makes `version` the version in effect, and calls `migrate`. Like a command, the change increments the
+   * revision.
+   */
   async #enter(state: SystemState, version: number): Promise<void> {
     const { term, timestamp, elapsed } = state
     const revision = ++state.revision

@@ -41,7 +41,7 @@ export function listTables(store: Store): TableInfo[] {
   return tableNames(store).map((name) => ({ name, rows: store.rows(name).size }))
 }
 
-/** A store omits empty tables, but the table `fields` still declares them. */
+/** A store omits empty tables, so the fields of the machine's state supply their names. */
 function tableNames(store: Store): string[] {
   const declared = fieldsOf(store).filter((field) => isTable(store, field))
   return [...new Set([...store.tables, ...declared.map((field) => `state.${field}`)])].sort()
@@ -67,7 +67,7 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   let length = 0
   for (const key of new BufferedTable(table, stored).keys(bounds)) {
     if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
-    // A row's revision is omitted, and a row of bytes is shown as text.
+    // The prefix that identifies a row's last write is omitted, and a row of bytes is shown as text.
     const row = splitRevisionRow(stored.get(key) ?? '').value
     const text = typeof row === 'string' ? row : stringifyValue(parseValue(row))
     rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })

@@ -40,7 +40,8 @@ export function directoryStore(
   /**
    * The only log that `abandon` may delete. It is `null` until a node starts on the log in the directory. A
    * log that another process has locked, or that does not open, is therefore never deleted. It also stays
-   * `null` for a node that rejoins at once, because its log replaces data that must be kept.
+   * `null` if the node finds its log corrupt or lost and rejoins under a new id, because the new log replaces
+   * data that must be kept.
    */
   let found: FoundLog | null = null
 

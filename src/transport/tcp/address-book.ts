@@ -35,8 +35,9 @@ interface Peer {
 
 /**
  * Chooses a peer's address from the following, in order: the cluster's membership (`setPeer`), the peer's
- * source addresses (the IP addresses from which it has connected; see sources.ts), the `peers` option, and
- * the peer's own handshake. The address book also holds the names that `setPeer` has bound to ids.
+ * source addresses (the IP addresses from which it has connected, in case its host name resolves to a former
+ * address), the `peers` option, and the peer's own handshake. The address book also holds the names that
+ * `setPeer` has bound to ids.
  */
 export class AddressBook {
   /** Called when a new source has become the address to dial next. */
@@ -92,7 +93,7 @@ export class AddressBook {
     return (this.#get(id).fromMembership ?? this.#tryFindConfigured(id)) !== undefined
   }
 
-  /** Returns whether the node is known and has not been released. */
+  /** Returns whether the node is known and has not left the cluster. */
   isCurrent(id: NodeId): boolean {
     return this.isKnown(id) && this.#get(id).isReleased !== true
   }

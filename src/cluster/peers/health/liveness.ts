@@ -16,7 +16,8 @@
  *
  * Followers exchange no Raft messages with each other, so only a leader and its followers can see each other
  * as active, and only the leader observes both kinds of evidence over time. Reports are status summaries that
- * the members exchange periodically, even without a leader (`reports.ts`).
+ * the members exchange periodically, even without a leader (`reports.ts`). The autopilot is the leader's
+ * automatic choice of voters.
  */
 
 import { memberIds } from '../../../core/conf-state.ts'
@@ -223,7 +224,7 @@ export class Liveness {
     return isConfirmed && !this.isActive(id) && this.#parts.reports.silenceMs(id) >= ms
   }
 
-  /** Returns whether a member has been silent or failing for `voterTimeoutMs`. */
+  /** Returns whether a member has been silent or failing for so long that a learner may take its vote. */
   isDead(id: NodeId): boolean {
     const timeoutMs = this.#options.autopilot?.voterTimeoutMs ?? Infinity
     return this.isSilent(id, timeoutMs) || this.#hasBeen(id, 'failing', Math.max(timeoutMs, this.#activeMs))

@@ -83,7 +83,9 @@ function isClaim(value: unknown): boolean {
   )
 }
 
-/** Only an exclusive request may have a `limit` or a `candidate`, and never both. */
+/**
+ * Only an exclusive request may be part of a semaphore (`limit`) or an election (`candidate`), never both.
+ */
 function isVariant(mode: unknown, { limit, candidate }: Variant): boolean {
   if (limit === undefined && candidate === undefined) return true
   if (mode !== 'exclusive') return false
