@@ -1,4 +1,7 @@
-/** The commands that set and delete keys of a map. */
+/**
+ * The commands that set and delete keys of a map. A registered key is one that a process maintains under a
+ * lease. A write takes it over from that process, so the commands ask first.
+ */
 
 import { type Commands, connectionOptions, type Invocation } from '../command.ts'
 import { CommandError, usageError } from '../errors.ts'
@@ -95,8 +98,8 @@ interface SetRequest {
 }
 
 /**
- * Reads the key, asks what is necessary, and writes it.
- * @returns false if the key has changed in between, so that the write might not do what the operator expects
+ * Returns false if the key has changed between the read and the write, which then might not do what the
+ * operator expects.
  */
 async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocation): Promise<boolean> {
   const { value, newTtlMs, expectedRevision } = request

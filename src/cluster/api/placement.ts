@@ -30,6 +30,10 @@ export function resolvePlacement(name: string | null, input: AnyOptions): Placem
   return name === null ? placementWithId(input) : placementWithName(name, input)
 }
 
+/**
+ * With an `id`, the application manages the membership. Only named nodes have the autopilot, the leader's
+ * policy that promotes and demotes members to keep `voterCount` voters.
+ */
 function placementWithId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
   if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')

@@ -126,7 +126,7 @@ export class Admin {
     await tasks.waitAsRequest(() => applier.index >= index, context, toError)
   }
 
-  /** Revokes a name, and removes the member that has it. */
+  /** Bans a name from the cluster forever, and removes the member that has it. */
   async revoke(name: string, context: RequestContext): Promise<void> {
     const { applier } = this.#parts
     if (!isMemberName(name)) {

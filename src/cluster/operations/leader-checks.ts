@@ -12,7 +12,6 @@ import { planChange, type PlanStep, type ResolvedChange, votersAfter } from './m
 import type { NodeParts } from './node-parts.ts'
 import { stateOf } from './status.ts'
 
-/** Returns a refusal that names this node as the leader. */
 export function leaderRefusal(
   { config, peers }: NodeParts,
   reason: RefusalReason | PeerRefusalReason,
@@ -90,7 +89,10 @@ function assertNoNewMember(parts: NodeParts, change: ResolvedChange, steps: read
   )
 }
 
-/** Refuses a request that the autopilot would undo at once, or would never carry out. */
+/**
+ * Refuses a request that the autopilot, the leader's policy that keeps `voterCount` voters, would undo at
+ * once or never carry out.
+ */
 function assertVoterCount(parts: NodeParts, change: ResolvedChange, steps: readonly PlanStep[]): void {
   const { confState, voterCount } = parts.applier.membership
   const hasAutopilot = parts.config.autopilot !== null

@@ -1,7 +1,10 @@
 /**
  * Adds the initial values of a machine, the result of its `state()`, to a store. A field is initialized once,
  * when the leader's release first has it. Until then, replica/instance.ts adds the values to a copy of the
- * store. common/api/version-range.ts defines the kinds of version.
+ * store.
+ *
+ * Migrations are numbered by the application's versions, and wait until the cluster activates theirs.
+ * `dataVersion` is the data's latest migration, and `minVersion` the earliest that the release can serve.
  */
 
 import type { ResolvedMachine } from '../api/definition.ts'
@@ -73,8 +76,8 @@ export function addInitialValues(
     steps.push(...migrated.steps)
   }
 
-  // The machine has no further migration up to `recordableVersion` (upgrade.ts), so its data reaches that
-  // version too.
+  // `reachedVersion`, up to which the data needs no migration, may also cover other machines' migrations. It
+  // rises to `recordableVersion`, the highest version that this release knows and no rollback can undo.
   const endWrites = versionWrites(Math.max(reachedVersion(store), recordableVersion))
   store.apply(endWrites)
   return [store, [...fieldWrites, ...startWrites, ...writesOf(steps), ...endWrites]]

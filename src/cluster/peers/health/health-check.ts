@@ -55,7 +55,6 @@ const problems: Readonly<Partial<Record<Health, string>>> = {
 export class HealthCheck {
   readonly #options: Options
   readonly #parts: Parts
-  /** `stallTimeouts` in milliseconds. */
   readonly #stallMs: number
   /** The health in the latest `healthChanged` event. */
   #emitted: Health = 'starting'
@@ -101,12 +100,14 @@ export class HealthCheck {
   }
 
   /**
-   * The health that is sent in reports, which is the first problem that applies. It omits a suspension
-   * (`split` or `diverged`), which would hide from the peers whether this member can vote.
+   * The health that is sent in reports, which is the first problem that applies. It omits a suspension, in
+   * which a member votes but refuses calls: `split` (a cluster that this one replaces still has a leader) or
+   * `diverged` (its state differs from the majority's). That would hide from the peers whether it can vote.
    */
   get #withoutSuspension(): Health {
     const { lifecycle, liveness, writes, applier } = this.#parts
     if (!lifecycle.isRunning) return 'stopped'
+    // The cluster shuts out a member whose data was cloned or rolled back.
     if (lifecycle.shutOut !== null) return 'shut-out'
     if (lifecycle.isRemoved) return 'removed'
     if ((writes.age ?? 0) >= this.#stallMs) return 'disk-stalled'
@@ -134,7 +135,7 @@ export class HealthCheck {
     return hasRecovered && !isStale(this.#emitted) && this.value === 'ready'
   }
 
-  /** Records that this node has refused a request with `overloaded`, for the status of the cluster. */
+  /** Records a refusal with `overloaded`, for the status of the cluster. */
   recordOverload(): void {
     this.#refusedAt = this.#options.clock.now()
   }
@@ -148,7 +149,6 @@ export class HealthCheck {
     this.#publish()
   }
 
-  /** Updates `#ahead` with an index that another member has applied. */
   #recordAppliedByPeer(applied: LogIndex): void {
     const now = this.#options.clock.now()
     const ownIndex = this.#parts.applier.index
@@ -168,7 +168,6 @@ export class HealthCheck {
     return Math.max(0, commit - applier.index)
   }
 
-  /** Logs the start or the end of a problem, and emits `healthChanged` if the health has changed. */
   #publish(): void {
     const [from, to] = [this.#emitted, this.value]
     if (to !== this.#logged && this.#log(to)) this.#logged = to

@@ -12,7 +12,8 @@
  * - A runner whose schedule differs from the stored one **contests** the stored schedule, and replaces it
  *   unless another runner shows that it still has that schedule.
  *
- * Times are timestamps of the cluster, in milliseconds since the epoch, unless they are named `elapsed`.
+ * Times are timestamps of the cluster, in milliseconds since the epoch, except `elapsed`, its monotonic
+ * running time. A **revision** is a command's unique, increasing number.
  */
 
 /**
@@ -81,7 +82,7 @@ export interface Claim {
 
 /** The timestamps of `pause` and `resume`. */
 interface Pause {
-  /** `null` if the start is unknown, because effects of format 4 did not store it. */
+  /** `null` if the start is unknown, because the older log format 4 did not store it. */
   readonly from: number | null
   readonly to: number
 }
@@ -99,14 +100,14 @@ interface Pause {
  * ```
  */
 export interface Job {
-  /** The revision of the last command that may have changed the next step. */
+  /** The revision of the last command that may have changed the next step. Older steps are refused. */
   revision: number
 
   /** The schedule in effect. Its `next` is the next slot to start. */
   schedule: Schedule
   /**
    * The time from which the schedule applies, which is usually that of the call of `schedule`. `null` once
-   * the job has gone back in its schedule (see {@link isAhead}).
+   * the job has restarted from the present because the clocks went back (see {@link isAhead}).
    */
   since: number | null
   /**
@@ -114,11 +115,11 @@ export interface Job {
    * {@link lastSlotOf}.
    */
   lastSlot?: number
-  /** When the present contest began, if there is one. */
+  /** When the present contest began. It restarts in a new term, since an election blocks all runners. */
   contested: { readonly elapsed: number; readonly term: number } | null
 
   isPaused: boolean
-  /** The start of the latest pause. It is missing if an effect of format 4 paused the job. */
+  /** The start of the latest pause. It is missing if an entry of format 4 paused the job. */
   pausedAt?: number
   /** The time of the latest `resume`, until a runner takes a step. */
   resumedAt: number | null
@@ -149,7 +150,7 @@ const maxAheadMs = 60_000
 
 /** Returns the pauses whose slots no runner has handled yet, for example because the job had no runner. */
 export function endedPauses({ pauses, resumedAt }: Job): Pause[] {
-  // A row that an effect of format 4 wrote has only `resumedAt`.
+  // A row from log format 4 has only `resumedAt`.
   return pauses ?? (resumedAt === null ? [] : [{ from: null, to: resumedAt }])
 }
 

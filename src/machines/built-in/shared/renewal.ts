@@ -21,7 +21,7 @@ interface LeaseOptions {
   readonly sentAt: number
   /**
    * Whether the lease can pass to another holder, so that this holder must give it up in time. If not, the
-   * renewals continue through any outage, and while the cluster's health is `split`.
+   * renewals continue through any outage or split.
    * @defaultValue true
    */
   readonly isExclusive?: boolean
@@ -52,7 +52,7 @@ export class Renewal {
     const unsubscribe = context.onStop((error) =>
       this.#lose('the node has stopped or has left the cluster', error),
     )
-    // In a split, a second cluster exists, which may grant the same lease.
+    // In a split, a cluster that this one replaces still has a leader, which may grant the same lease.
     const unsubscribeSplit = context.onSplit(() => {
       if (lease.isExclusive !== false) this.#lose('the cluster is split')
     })
@@ -73,7 +73,6 @@ export class Renewal {
     this.#wake.abort()
   }
 
-  /** Stops renewing the lease. */
   end(reason?: Error): void {
     this.#controller.abort(reason)
   }
