@@ -59,12 +59,11 @@ export class Subscription {
   #connection: MemberConnection | null = null
   /** The total length of the batches of events that the client has not acknowledged. See `eventWindow`. */
   #unacknowledgedLength = 0
-  /** The number of watchers that keep the client from moving. */
   #pins = 0
 
   /**
-   * Returns whether the client may leave a healthy member (`placement.ts`) for one that has applied
-   * `revision`. That member would refuse a subscriber whose position lies after `revision`.
+   * Returns whether the client may move from a healthy member, for faster writes, to one that has applied the
+   * commands up to number `revision`. That member would refuse a subscriber with a later position.
    */
   canMove(revision: number): boolean {
     const canResume = ({ start }: Registration): boolean =>

@@ -1,4 +1,4 @@
-/** The commands that read a map. */
+/** The commands that read a map. A key is registered while a process keeps it alive with `register`. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseValue } from '../../common/encoding/codecs.ts'
@@ -80,7 +80,7 @@ export function missingKeyError(map: string, key: string): CommandError {
   return new CommandError('ERR_KEY_NOT_FOUND', `The map ${printable(map)} has no key ${printable(key)}`)
 }
 
-/** Prints the key that the arguments name, and returns whether it exists. */
+/** Returns whether the key exists. */
 async function printKey(invocation: Invocation): Promise<boolean> {
   const { args, values, terminal } = invocation
   const [, key] = args

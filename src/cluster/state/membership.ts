@@ -2,8 +2,9 @@
  * The replicated membership, and how committed entries change it (Raft paper §6).
  *
  * Every member must compute the same membership from the same entries, and snapshots store it. A change to
- * these rules or to the encoding therefore needs a new format level. `membership-change.ts` validates what a
- * caller requests, and `operations/membership-plan.ts` turns a request into entries.
+ * these rules or to the encoding therefore needs a new format level, the cluster-wide version of quorate's
+ * replicated formats. `membership-change.ts` validates what a caller requests, and
+ * `operations/membership-plan.ts` turns a request into entries.
  *
  * A member can leave the configuration in three ways:
  *
@@ -60,7 +61,7 @@ export interface Membership {
   readonly voterCount: number
   /** The highest number of voters in any earlier configuration. It shows whether voters have been lost. */
   readonly mostVoters?: number
-  /** The names of the voters that have lost their storage, until a member with that name votes again. */
+  /** The names of the voters that lost their storage, so that the leader promotes their replacements. */
   readonly vacancies: ReadonlySet<string>
   /**
    * The members that were removed to make room for a new member with the same name, until the new member is

@@ -1,7 +1,7 @@
 /**
- * Turns the next step of a migration into an effect, for upgrade-step.ts. releases/steps.ts runs the
- * application's code. The steps convert a staged copy of the machine's store, and each has one of three
- * results:
+ * Turns the next step of a migration into an effect: the writes that the leader computes and every member
+ * applies. A step reads the draft, the leader's state including unapplied effects. The steps convert a staged
+ * copy of the machine's store (its rows), and each has one of three results:
  *
  * | Result      | Change                                                                  |
  * |-------------|-------------------------------------------------------------------------|
@@ -9,8 +9,9 @@
  * | `published` | Writes to the staged copy, which then replaces the store                |
  * | `failed`    | Discards the staged copy, and records the failure in the original store |
  *
- * A declaration is the stored record of the fields in a release's `state()`. An edit is a change of `state()`
- * that needs a migration, such as a renamed field (releases/edits.ts).
+ * A release is one deployment's code, whose `state()` returns the machine's fields with their initial values.
+ * A declaration is the stored record of those fields. An edit is a change of `state()` that needs a
+ * migration, such as a renamed field (releases/edits.ts).
  */
 
 import { quotaAdvice, RefusedError, withoutFix } from '../../common/api/errors.ts'
@@ -44,7 +45,8 @@ interface StepInput {
 
 /**
  * Returns the next step of the migration, or its failure. The draft is not changed.
- * @throws RefusedError if the members have yet to confirm that they support the migration's version
+ * @throws RefusedError if the members have yet to confirm in this term that they support the migration's
+ * version, since one may have been rolled back
  */
 export function migrate(input: StepInput): Candidate {
   const { draft, instance, entry, due } = input
@@ -131,7 +133,6 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
   return fail(instance, attempt, { problem, fix })
 }
 
-/** Returns the limits of a step that starts now. */
 function startStep({ guard, limits: { clock, maxEffectBytes } }: DraftState): StepLimits {
   const endsAt = clock.now() + timeSliceMs
   const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / effectBytesPerCharacter)

@@ -1,6 +1,6 @@
 /**
- * Converts old events for a watcher, with the migrations of the watcher's own definition. The stored events
- * never change, because positions contain their checksums.
+ * Converts old events for a watcher, with the migrations in the watcher's own definition of the machine. The
+ * stored events never change, because the position from which a watcher resumes has an event's checksum.
  */
 
 import { describeCause } from '../../base/errors.ts'
@@ -15,7 +15,7 @@ type Versioned = Pick<Watched<unknown>, 'version'>
 
 /**
  * Converts an event by each later migration in turn, and stops before the first migration without `events`.
- * @throws RefusedError if the conversion stops at a version below `minVersion`
+ * @throws RefusedError if the conversion stops below `minVersion`, the definition's oldest supported version
  * @throws HandlerError if a conversion fails
  */
 export function convertEvent(machine: EventVersions, item: Watched<unknown>): Watched<unknown> {

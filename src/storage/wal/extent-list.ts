@@ -13,12 +13,15 @@ export interface Extent {
   readonly first: LogIndex
   readonly count: number
   readonly term: Term
-  /** The sequence number of the segment. */
+  /** The sequence number of the segment, the log file that holds the run. */
   readonly sequence: number
   /** The offset of the run in the segment. */
   readonly offset: number
   readonly length: ByteCount
-  /** The four bytes with which the run is XORed on disk, or 0 for none. See format.ts. */
+  /**
+   * The four bytes with which the run is XORed on disk, or 0 for none. They prevent a sector of zeros, which
+   * recovery would take for unwritten.
+   */
   readonly mask: number
   /** The CRC-32 of the unmasked run. */
   readonly checksum: number

@@ -47,7 +47,8 @@ export function checkJobResult(result: unknown): void {
  *
  * A callback that has read the property `signal`, and returns after the abort, may have given up, so its
  * return is no success. Any other callback cannot have noticed the abort.
- * @param fields - must be a fence (api/fence.ts). The callback can pass its argument as that `fence`
+ * @param fields - must be a fence, which identifies the lease. The callback can pass its argument as the
+ * `fence` of a command, which is then refused if the lease has ended
  * @param isAborted - tells whether the signal counts as aborted once the callback has returned
  * @throws the reason of `signal` if the callback may have given up
  */
