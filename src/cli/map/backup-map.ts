@@ -35,8 +35,8 @@ export function restoredMap(
     throw usageError(`${problem}. Its maps are ${maps.join(', ') || 'none'}`)
   }
 
-  // The new term makes the time since the backup count as downtime, which advances the timers. The first
-  // leader of a restored cluster does the same.
+  // `elapsed` counts only the time for which the cluster has run. A new term signals a restart, which adds
+  // the time since the backup, so that keys expire as they would in a restored cluster.
   const { store } = machine
   const now = new ExpiryClock('elapsed-with-downtime').read(store, {
     term: info.term + 1,

@@ -69,7 +69,10 @@ export interface ClusterStatus {
    * The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost.
    */
   readonly failureTolerance: number
-  /** The number of voters that the autopilot keeps, or `null` if this member runs without the autopilot. */
+  /**
+   * The number of voters that the leader's `autopilot` keeps by promoting and demoting members, or `null` if
+   * this member runs without it.
+   */
   readonly voterCount: number | null
   /** Whether the quorum would now survive the loss of any one zone, or `null` if no member has a `zone`. */
   readonly toleratesZoneLoss: boolean | null
@@ -80,10 +83,10 @@ export interface ClusterStatus {
   /**
    * While a member supports a later version or format level, the names of the members that prevent the
    * activation because they are down, are rejoining or run an earlier version or level. A member that only
-   * has `holdVersion` is not listed.
+   * postpones it with `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
-  /** The names that have been revoked. */
+  /** The names whose certificates are revoked. */
   readonly revoked: readonly string[]
   /** The members in order of id, including this one. */
   readonly members: readonly MemberStatus[]
@@ -107,7 +110,8 @@ export function clusterStatusOf(parts: NodeParts): ClusterStatus {
   const { commit, term } = core.status()
   const members = membersOf(membership).map((member) => memberStatusOf(parts, member, commit))
 
-  // A member that is ready has a leader. `split` and `diverged` are shown in place of `ready`.
+  // These values imply a leader. `split` (the cluster that this one replaces still has a leader) and
+  // `diverged` (the checksum of the state differs from the majority's) are shown in place of `ready`.
   const anyMemberHasLeader = members.some(
     ({ health }) => health === 'ready' || health === 'split' || health === 'diverged',
   )
@@ -144,7 +148,6 @@ function memberStatusOf(parts: NodeParts, member: Member, commit: LogIndex): Mem
   // The values that change while a member runs are shown only while it is alive.
   const current = isAlive ? report : null
 
-  // A member that reports `ready` is shown as split or diverged if that applies.
   let health = current?.health ?? null
   if (health === 'ready' && suspension.has('split')) health = 'split'
   else if (health === 'ready' && current?.hasDiverged === true) health = 'diverged'

@@ -1,6 +1,7 @@
 /**
  * Enforces two limits on each run of the application's code on the leader: `maxCommandMs` on its duration,
- * and `maxEffectBytes` on its effect. An effect that no message can carry would block the log.
+ * and `maxEffectBytes` on its effect, the changes and result that the log stores. An effect that no message
+ * can carry would block the log.
  */
 
 import type { EvaluationLimits } from '../../cluster/api/effects.ts'
@@ -9,7 +10,7 @@ import { tooSlowError } from '../api/errors.ts'
 import { type Change, encodeEffect, type Outcome } from '../replica/effect.ts'
 import type { LeaderFailures, Work } from '../replica/failures.ts'
 
-/** A change with its encoded effect, before the leader decides whether to apply it to the draft. */
+/** A change with its encoded effect, before the leader decides whether to use it. */
 export interface Candidate {
   readonly change: Change
   readonly effect: Uint8Array
@@ -27,7 +28,6 @@ export class LimitGuard {
     this.#limits = limits
   }
 
-  /** Starts to measure the time of one run. */
   startDeadline(): void {
     this.#deadline = this.#limits.clock.now() + this.#limits.maxCommandMs
   }

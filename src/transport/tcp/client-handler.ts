@@ -3,18 +3,19 @@
 import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { TransportError } from './errors.ts'
 
-/** Sends messages over a client connection. */
 export interface Channel {
   readonly queuedBytes: number
   send(message: Encoded): void
-  /** Sends a result that other messages may overtake. Returns `false` if there is no room for it. */
+  /**
+   * Queues a result that other messages may overtake, so that large results do not delay the renewal of
+   * leases on a slow link. Returns `false` if there is no room for it.
+   */
   offer?(message: Encoded): boolean
   close(): void
 }
 
-/** Receives the messages of a client connection. */
 export interface Listener {
-  /** The memory that a member uses for the watchers of the client. */
+  /** The memory of the client's watchers, which counts toward the limit for all clients. */
   readonly watcherBytes?: number
   onMessage(message: Encoded): void
   onClose(error: TransportError): void

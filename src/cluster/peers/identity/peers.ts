@@ -34,8 +34,8 @@ export class Peers {
   }
 
   /**
-   * Passes the revoked names and the new or changed addresses to the transport, and releases former members.
-   * Returns the previous membership.
+   * Tells the transport of revoked certificates, new or changed addresses, and former members, whose
+   * connections it may close. Returns the previous membership.
    */
   update(membership: Membership): Membership {
     const before = this.#membership
@@ -86,7 +86,7 @@ export class Peers {
     return this.#names.get(id) ?? String(id)
   }
 
-  /** Returns whether the peer became a member within the last two election timeouts. */
+  /** Returns whether the peer was added so recently that its silence is not logged as a loss of contact. */
   isNew(peer: NodeId): boolean {
     const { clock, electionTimeoutMs } = this.#options
     return clock.now() - (this.#addedAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs

@@ -1,13 +1,13 @@
 /**
  * Drives one job in one process, from the call of `schedule` until the job is cancelled or the process stops.
- * row.ts defines the terms.
+ * A **slot** is a time at which the job is due, and an **attempt** is one call of its function for a slot.
  *
- * The runner registers its schedule, and then polls the local copy of the job's row. At each poll, the
- * {@link Planner} computes the next step. One slot takes this course:
+ * The runner registers its schedule, and then polls the local copy of the job's row. Each poll computes a
+ * **step**, which may skip slots and start one. One slot takes this course:
  *
  * 1. A poll finds that an attempt is due, and waits for a random **claim delay** (see {@link claimDelayMs}).
- * 2. If the next poll finds that no other runner has been faster, `#claimAndRun` sends a claim.
- * 3. If the claim is granted, `#runUnderLease` has attempt.ts call the function, and reports the outcome.
+ * 2. If the next poll finds that no other runner has been faster, `#claimAndRun` claims the attempt.
+ * 3. One runner gets the **grant**, a lease on the attempt. It calls the function, and reports the outcome.
  * 4. The runner polls at once. If another slot is due by now, it continues at 2.
  */
 
@@ -80,7 +80,6 @@ type InTurn = <T>(action: () => Promise<T>) => Promise<T>
 /** Reports the outcome of a granted attempt to the cluster. */
 type Finish = (result: AttemptResult) => Promise<void>
 
-/** The arguments of `schedule`. */
 interface Definition {
   readonly name: string
   readonly options: ScheduleOptions
@@ -206,8 +205,10 @@ export class JobRunner {
     this.#log.changes(job, now)
     if (job === undefined) return pollMs
 
-    // The row has another schedule, so this runner must not run the job. It contests that schedule, because
-    // the runners that have it may all be gone, as after a rollback. The job would then never run again.
+    // The row has another schedule, so this runner must not run the job. The runners with that schedule may
+    // all be gone, as after a rollback, and the job would then never run again. This runner therefore
+    // contests it: its own schedule replaces the stored one unless another runner sends a step within
+    // `contestMs`.
     if (!this.#planner.matches(job)) {
       if (context.clock.now() < this.#nextContestAt || context.isStopping()) return pollMs
       const schedule = this.#planner.scheduleAfter(now)
@@ -230,10 +231,7 @@ export class JobRunner {
     return msUntilDue(step, job, time)
   }
 
-  /**
-   * Starts an attempt in the background. The loop continues during the attempt, because the loop must notice
-   * a jump of the clocks, a contest or an overdue slot also during a long run.
-   */
+  /** The loop continues during the attempt, to notice a jump of the clocks, a contest or an overdue slot. */
   #startAttempt(step: Step, now: number): void {
     const context = this.#context
     const stopped = new AbortController()
@@ -324,8 +322,9 @@ export class JobRunner {
 }
 
 /**
- * Returns whether a step without an attempt is worth a command. Any step completes a `resume`. Any step also
- * ends a contest, because it shows that a runner still uses the stored schedule.
+ * Returns whether a step without an attempt is worth a command. Any step completes a `resume`, by handling
+ * the slots of the pause, and ends a contest, by showing that a runner still uses the stored schedule. If the
+ * last slot is far in the future (`isAhead`), the step returns the job to the present.
  */
 function changesRow({ schedule }: Step, job: Job, now: number): boolean {
   const awaitsAnyStep = job.contested !== null || job.resumedAt !== null
