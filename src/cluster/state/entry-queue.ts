@@ -8,7 +8,7 @@ import { operationCount } from './envelope.ts'
 
 export class EntryQueue {
   pendingEntries = 0
-  /** The sum of {@link operationCount} over the pending entries. */
+  /** The operations, such as commands, in the pending entries. One entry may hold several. */
   pendingOperations = 0
   /** The entries, in the groups in which they arrived, so that adding a group copies nothing. */
   readonly #groups: (readonly Entry[])[] = []

@@ -1,18 +1,18 @@
 /**
- * Attaches a {@link Mark} to an object of the application, in a private field that the application cannot
- * see. A WeakMap would do the same, but an entry for each object of a row would cost more than all the rest
- * of the command that stores the row.
+ * Records which command and which row have stored an object of the application. aliases.ts uses this mark to
+ * refuse a shared object, through which a change of one row would also change another. The mark is a private
+ * field that the application cannot see. A WeakMap would do the same, but an entry for each object of a row
+ * would cost more than all the rest of the command that stores the row.
  */
 
 import { FieldsOn } from './private-fields.ts'
 
-/** What aliases.ts knows about an object that has been stored. */
 export interface Mark {
   /** The id of the first command that has stored the object. */
   firstCommandId: number | undefined
-  /** The contents that a date or a byte array had in that command. */
+  /** The contents that a date or a byte array had in that command, to detect a later change. */
   firstContents: readonly unknown[] | undefined
-  /** The id of the latest row in which `Aliases.finish` has found the object. */
+  /** The id of the latest row that has held the object at the end of a command. */
   latestRowId: number | undefined
 }
 

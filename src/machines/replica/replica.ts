@@ -1,4 +1,7 @@
-/** The applied state of all machines on one member: an `Instance` for each machine, and their versions. */
+/**
+ * The applied state of all machines on one member: an `Instance` for each machine, and their versions. A
+ * release is the application code that a member runs.
+ */
 
 import { argumentError, describeValue } from '../../base/errors.ts'
 import { encodeText } from '../../codec/bytes.ts'
@@ -64,7 +67,10 @@ export class Replica {
     return this.allInstances.getOrInsertComputed(name, create)
   }
 
-  /** Returns the name of a stored machine that this release lacks, and does not list in `droppedNames`. */
+  /**
+   * Returns the name of a stored machine that this release lacks, and does not list in `droppedNames`. It may
+   * have been renamed, so new machines are then refused instead of starting empty.
+   */
   droppedMachine(): string | undefined {
     return [...this.allInstances.values()]
       .filter(({ name }) => !this.instances.has(name) && !this.#droppedNames.includes(name))
@@ -78,7 +84,10 @@ export class Replica {
     return { machines, requiredVersion: requiredVersion < activeVersion ? requiredVersion : null }
   }
 
-  /** @param activeVersion - the version in effect in the snapshot */
+  /**
+   * @param activeVersion - the version in effect in the snapshot, which permits the migrations up to it.
+   * `requiredVersion` rises only as they complete, and is `null` if the two are equal.
+   */
   restore({ machines, requiredVersion }: StoredMachines, activeVersion: number): void {
     this.upgrade.require(requiredVersion ?? activeVersion)
     for (const name of machines.keys()) this.findOrCreate(name)
@@ -86,7 +95,8 @@ export class Replica {
   }
 
   checksum(): string {
-    // Of the events, only the last sequence number counts, because members may retain more or fewer events.
+    // `staged` is the copy of the rows that a running migration converts. Of the events, only the last
+    // sequence number counts, because members may retain more or fewer events.
     const summary = this.#withData().map(([name, { rows, history }]) => [
       name,
       rows.store.checksum,

@@ -64,8 +64,9 @@ interface MachineRequest {
 
 interface OperationRequest {
   /**
-   * The name of the machine, the name of an operation (machines/api/operation.ts) and the arguments, as an
-   * encoded array. It is not part of the JSON, because base64 would make a value too large for a request.
+   * The name of the machine, the name of an operation (work that a built-in machine offers to the command)
+   * and the arguments, as an encoded array. It is not part of the JSON, because base64 would make a value too
+   * large for a request.
    */
   attachment: Uint8Array
 }
