@@ -54,7 +54,7 @@ interface NonMember {
   readonly joinedAs?: NodeId | undefined
   /** The node's `members` option, if the node is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
-  /** The address of the node that has invited the responder, if any. */
+  /** The address of a restored or recovered node that has asked the responder to join it, if any. */
   readonly inviter: string | null
 }
 
@@ -82,7 +82,7 @@ type Options = Config<'transport' | 'clock' | 'electionTimeoutMs'>
 interface DiscoveryOptions {
   /** Selects the responses that count. Any other response is reported as that of another cluster. */
   readonly accepts?: ((description: Description) => boolean) | undefined
-  /** Whether the request invites an empty node to join this one. See `operations/invite.ts`. */
+  /** Whether the request asks an empty node to join this one, instead of bootstrapping a second cluster. */
   readonly isInvitation?: boolean
 }
 
@@ -107,6 +107,7 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
   // The node records its address only after it has started.
   if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
   const members = membersOf({ ...membership, addresses })
+  // A node is shut out if its data was cloned or rolled back.
   const isExcluded = lifecycle.isRemoved || lifecycle.shutOut !== null
   const takesPart = cluster !== null && lifecycle.hasCore && !isExcluded && !lifecycle.hasStopped()
   // A node that has just joined knows no members until it receives the log.
@@ -202,12 +203,10 @@ async function ask(config: Options, address: string, options: DiscoveryOptions):
   }
 }
 
-/** Returns the timeout for one lookup or request: three election timeouts, but at least two seconds. */
 function timeoutOf({ electionTimeoutMs }: Options): number {
   return Math.max(2000, 3 * electionTimeoutMs)
 }
 
-/** @throws JoinError if a peer has rejected this node permanently, and no other peer has responded */
 function summarize(outcomes: readonly Outcome[]): Discovery {
   const isReachable = outcomes.some(({ kind }) => kind !== 'failure' && kind !== 'self')
   const failures = outcomes.filter((one) => one.kind === 'failure')

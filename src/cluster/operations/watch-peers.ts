@@ -6,7 +6,7 @@
  * - An old cluster beside this restored or recovered one (`peers/health/split.ts`).
  * - A running cluster for which this node, an initial member, would wait in vain.
  * - Members that have moved to another address.
- * - This node's own eviction.
+ * - This node's own eviction: its removal after `leave()` or a long silence, after which it may rejoin.
  *
  * A seed is an address from the `members` or `join` option. A node is renewed if its cluster comes from a
  * restore or a recovery. Such a cluster is split, and refuses calls, while the old cluster has a leader. A
@@ -192,8 +192,8 @@ function contactMember(
   // also be a member that this node does not know.
   if (!responses.some(({ id }) => id === leader)) useAddressOf(leader)
   formation.hellos.greet(leader)
-  // If a clone of the leader has admitted this node, this node ignores the real leader until a hello from
-  // another member corrects it. Before its first snapshot, this node knows no members, so it greets the
-  // responder.
+  // If this node has joined through a process with a copy of the leader's data, it ignores the real leader
+  // until a hello from another member corrects it. Before its first snapshot, it knows no members, so it
+  // greets the responder.
   if (applier.membership.confState.voters.length === 0) formation.hellos.greet(responder)
 }

@@ -25,9 +25,9 @@ interface Source {
 const maxSlowEvaluations = 2
 
 /**
- * Removes from the queue the proposals that fit in one request and in the window of unapplied proposals, and
- * returns them. Internal proposals form their own batch. So do forwarded proposals of high priority, because
- * the leader accepts or refuses a batch as a whole.
+ * Dequeues the proposals that fit in one request and in the window, which limits the number and size (`work`)
+ * of unapplied proposals. The leader accepts or refuses a batch as a whole, so two priority classes (lanes)
+ * get separate batches: `internal`, the node's own operations, and `high` if it is forwarded.
  * @param refuse - settles a proposal that must not be submitted, which removes it from the queue
  */
 export function takeBatch(
@@ -55,6 +55,7 @@ export function takeBatch(
     if ((isSeparate && lane !== firstLane) || proposals.length >= limits.maxProposalsPerBatch) return false
 
     if (!hasRoom(room, lane, work, proposals.length)) {
+      // The load shedder measures the throughput only while requests wait.
       admission.loadShedder.saturated()
       return false
     }

@@ -1,6 +1,6 @@
 /**
- * The table `meta` of a store, which has the library's records about the data. Each record is a row of JSON.
- * The comment of each record names the file that defines the record's value.
+ * The table `meta` of a store (one machine's rows), which has the library's JSON records about the data. A
+ * field is a top-level property of the machine's state, and a release is the code that a member runs.
  */
 
 import type { Store, Write } from './store.ts'
@@ -18,17 +18,15 @@ type RecordName =
   | `field/${string}`
   /** The version of the migration that has deleted this field (releases/declarations.ts). */
   | `deleted/${string}`
-  /** The fields that the latest compatible release has declared (releases/edits.ts). */
+  /** The latest compatible release's fields, which reveal renames in the next one (releases/edits.ts). */
   | 'declaration'
-  /** How far the clock of the timers is ahead of `elapsed` (expiry.ts). */
+  /** The length of the cluster's outages, which timers may add to its running time (expiry.ts). */
   | 'downtime'
 
-/** Returns the encoded value of a record, or `undefined` if there is no such record. */
 export function metaText(store: Store, name: RecordName): string | undefined {
   return store.rows('meta').get(name)
 }
 
-/** Returns the value of a record, or `undefined` if there is no such record. */
 export function readMeta(store: Store, name: RecordName): unknown {
   const text = metaText(store, name)
   return text === undefined ? undefined : JSON.parse(text)
@@ -43,7 +41,6 @@ export function isMetaWrite([table]: Write): boolean {
   return table === 'meta'
 }
 
-/** Returns the versions that have a record `migration/VERSION`. */
 export function migratedVersions(store: Store): number[] {
   // The argument of `entries` is only the first key, so the result also has the later records.
   const names = Array.from(store.rows('meta').entries('migration/'), ([name]) => name)

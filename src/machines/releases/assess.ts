@@ -10,8 +10,10 @@
  * | `behind`        | Needs a migration of the release    | Wait or fail (2) | Wait   | Runs due migrations |
  * | `incompatible`  | Would be misread. See {@link Cause} | Fail             | Wait   | Runs due ones (3)   |
  *
+ * A field is a top-level property of the state, and `state()` returns the fields' initial values.
+ *
  * 1. A command stores the initial values itself. A query first waits for the leader to store them.
- * 2. Calls fail if the migration has failed, or its version cannot be activated (replica/refusal.ts).
+ * 2. Calls fail if the migration has failed, or the cluster cannot use its version (replica/refusal.ts).
  * 3. Except with the cause `conflict` or `early-field`, where a migration would damage the data.
  *
  * In any state, commands and timers also wait while a migration is due or running (replica/due-work.ts).
@@ -34,11 +36,11 @@ export type Assessment =
   | { readonly state: 'incompatible'; readonly causes: readonly Cause[]; readonly problem: string }
 
 export type Cause =
-  /** A new machine would differ from one that has had every migration (initial-version.ts). */
+  /** A new machine would lack a migration's timer, or convert an initial value twice (initial-version.ts). */
   | 'start-problem'
   /** The data has had a migration that this release lacks, as after a rollback. */
   | 'ahead'
-  /** The data has reached a version without this release's migration for it (migrations.ts). */
+  /** The data has reached a version without this release's migration for it, which would thus never run. */
   | 'conflict'
   /** A pending migration would convert the initial value of a new field again (initial-version.ts). */
   | 'early-field'
@@ -48,7 +50,7 @@ export type Cause =
   | 'changed-field'
 
 /**
- * @param droppedMachine - a stored machine that the release lacks, and does not list in `droppedNames`
+ * @param droppedMachine - a stored machine that the release lacks, unless `droppedNames` marks it as dropped
  * @param callerMinVersion - the earliest version that the caller understands, which may be a newer client
  */
 export function assess(

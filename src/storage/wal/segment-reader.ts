@@ -59,6 +59,7 @@ export class SegmentReader {
       const bytes = fileBytes === buffer ? buffer : buffer.subarray(filled, filled + length)
       if (fileBytes !== buffer) bytes.set(fileBytes.subarray(offset - start, offset - start + length))
       filled += length
+      // Undoes the XOR that keeps written sectors from being all zeros, like unwritten ones.
       applyMask(bytes, mask)
       if (crc32(bytes) !== checksum) {
         const indexes = { from: first, to: first + count - 1 }

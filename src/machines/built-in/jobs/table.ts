@@ -1,11 +1,12 @@
 /**
- * The replicated part of the scheduler: the commands that change the rows of jobs. row.ts defines the row
- * and the terms. A runner sends `register` once, and then `advance`, any number of `renew`, and `finish` for
- * each attempt. The application sends `pause`, `resume`, `trigger` and `remove`.
+ * The commands that change the rows of jobs. A **slot** is a time at which a job is due, and is **pending**
+ * from its first attempt until it completes or fails for good. A **runner** drives a job in one process. It
+ * sends `register` once. For each attempt, it sends a **claim** with `advance`, and one runner receives the
+ * **grant**, a lease that it keeps with `renew` until `finish`. The application sends `pause`, `resume`,
+ * `trigger` (for an extra run) and `remove`.
  *
  * Commands cannot compute slots, because a calendar is code of the application. A runner therefore computes
- * the next **step** from the row (plan.ts), and `advance` carries out that step if the row has not
- * changed since.
+ * the next **step** from the row, and `advance` carries it out if the row has not changed since.
  */
 
 import { CommandRejectedError } from '../../../common/api/errors.ts'
@@ -44,17 +45,16 @@ export interface Step {
 
 /**
  * How an attempt has ended. A `failed` attempt is repeated after a delay, and an `interrupted` one at once.
- * `not-started` returns the grant, so the attempt does not count.
+ * `not-started` returns the grant unused, so the attempt does not count.
  */
 export type Outcome = 'completed' | 'failed' | 'interrupted' | 'not-started'
 
 type Context = CommandContext<JobTable>
 
-/** How long a contest must go unanswered before the schedule is replaced. */
+/** How long a contest, a runner's request to replace the stored schedule, must go unanswered to succeed. */
 export const contestMs = 5000
 export const maxErrorLength = 500
 const maxRetryDelayMs = 60_000
-/** The most by which a runner's estimate of the time may differ from the timestamp of its command. */
 export const maxSkewMs = 5000
 /**
  * Limits the age at which a claim is still granted. Below this limit, the age may reach the claim's `ttlMs`,
@@ -67,10 +67,7 @@ export const maxClaimAgeMs = 10_000
 export type JobMachine = MachineClient<typeof jobCommands & { get: GetJob }>
 type GetJob = (context: QueryContext<JobTable>, name: string) => Job | undefined
 
-/**
- * The argument `now` is the sender's estimate of the timestamp. A command has no effect if that estimate is
- * too far off (see {@link isCurrent}).
- */
+/** A command has no effect if `now`, the sender's estimate of the timestamp, fails {@link isCurrent}. */
 export const jobCommands = {
   /**
    * Puts a schedule into effect from its `after`, unless the schedule is already in effect. Returns false if
@@ -93,8 +90,8 @@ export const jobCommands = {
   },
 
   /**
-   * Begins a contest, or puts `schedule` into effect if the contest has lasted `contestMs`. A runner that has
-   * the stored schedule ends the contest by calling `advance`.
+   * Sent by a runner whose schedule differs from the stored one, whose runners may all be gone after a
+   * rollback. A repeat after `contestMs` stores `schedule`, unless one of them has called `advance` since.
    */
   contest(context: Context, name: string, schedule: Schedule, now: number): void {
     const { state, elapsed, term } = context
@@ -214,17 +211,16 @@ function isCurrent({ timestamp }: Context, now: number, maxAgeMs = 0): boolean {
   return now <= timestamp + maxSkewMs && now >= timestamp - Math.max(maxSkewMs, maxAgeMs)
 }
 
-/** Stores `schedule`, and makes the job continue with its first slot after `lastSlot`. */
 function continueAfter({ revision }: Context, job: Job, schedule: Schedule, lastSlot: number): void {
   job.revision = revision
   job.schedule = schedule
   job.lastSlot = lastSlot
 }
 
-/** Moves the job along its schedule. Any step also ends a contest, and completes a `resume`. */
+/** Any step also ends a contest, and completes a `resume` by handling the slots of the pause. */
 function applyStep(context: Context, job: Job, { skipped, schedule }: Step): void {
-  // If the job goes back in its schedule (`isAhead`), `since` may lie in the future. Clearing it disables
-  // `backdateSchedule`.
+  // If wrong clocks have left the last slot far in the future (`isAhead`), the job goes back to the present.
+  // `since`, the schedule's start, may then lie in the future too. Clearing it disables `backdateSchedule`.
   if (schedule.after < lastSlotOf(job)) job.since = null
   continueAfter(context, job, schedule, schedule.after)
   job.contested = null
@@ -273,7 +269,7 @@ function backdateSchedule(context: Context, job: Job, schedule: Schedule): void 
   job.since = schedule.after
 }
 
-/** Starts `slot`, or the triggered run if `slot` is `null`. */
+/** Starts `slot`, or the run that `trigger` has requested if `slot` is `null`. */
 function startSlot({ revision, timestamp, elapsed }: Context, job: Job, slot: number | null): PendingSlot {
   const pending = {
     slot: slot ?? job.triggeredAt ?? timestamp,
