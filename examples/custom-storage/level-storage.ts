@@ -89,8 +89,10 @@ export class LevelStorage implements AsyncStorage {
   #stored = { first: 1, last: 0 }
   /** Orders the writes, which LevelDB would run in parallel. After a failure, it rejects all later ones. */
   #lastWrite = Promise.resolve()
+  /** The latest compaction of this database that has started. */
   #compaction = Promise.resolve()
   #isCompactionQueued = false
+  #isClosing = false
 
   private constructor(database: Database, countFile: FileHandle) {
     this.#database = database
@@ -163,7 +165,9 @@ export class LevelStorage implements AsyncStorage {
     this.#log.compact(index)
   }
 
+  /** Waits for the pending writes and for a running compaction. A queued compaction is skipped. */
   async close(): Promise<void> {
+    this.#isClosing = true
     try {
       await this.#lastWrite
     } finally {
@@ -210,13 +214,13 @@ export class LevelStorage implements AsyncStorage {
   #queueCompaction(): void {
     if (this.#isCompactionQueued) return
     this.#isCompactionQueued = true
-    this.#compaction = lastCompaction
-      .then(() => {
-        this.#isCompactionQueued = false
-        return this.#database.compactRange(keyOf(0), keyOf(this.#stored.first))
-      })
-      .catch(() => {}) // No data depends on it, and the next compaction covers the same keys.
-    lastCompaction = this.#compaction
+    lastCompaction = lastCompaction.then(async () => {
+      this.#isCompactionQueued = false
+      // A compaction may be skipped or fail: no data depends on it, and the next one covers the same keys.
+      if (this.#isClosing) return
+      this.#compaction = this.#database.compactRange(keyOf(0), keyOf(this.#stored.first)).catch(() => {})
+      await this.#compaction
+    })
   }
 
   /** Overwrites the count in place. It lies within one sector, so a power loss cannot tear it. */

@@ -122,8 +122,10 @@ async function replaceLog(storage: LevelStorage, data: Uint8Array = new Uint8Arr
 test('frees the space of deleted entries, and keeps the others', async () => {
   const storage = await open()
   const { directory } = storage
+  const compactRange = spyOnCompaction()
   for (let round = 0; round < 3; round++) await replaceLog(storage, randomBytes(100_000))
   await replaceLog(storage)
+  await expect.poll(() => endsOf(compactRange).at(-1), { timeout: 10_000 }).toBe(4)
   await storage.close()
   const sizes = readdirSync(directory).map((name) => statSync(join(directory, name)).size)
   expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(50_000)
@@ -140,32 +142,51 @@ function spyOnCompaction() {
   return compactRange
 }
 
-test('runs one compaction at a time, for which `close` waits and writes do not', async () => {
+/** Returns the index before which each compaction has ended. */
+function endsOf(compactRange: ReturnType<typeof spyOnCompaction>): number[] {
+  return compactRange.mock.calls.map(([, end]) => Number(end.slice('entry/'.length)))
+}
+
+/** Returns two storages that have each queued a compaction, behind one of the first that runs until `finish`. */
+async function withBlockedCompaction() {
   const [storage, other] = [await open(), await open()]
-  const { promise, resolve } = Promise.withResolvers<void>()
-  onTestFinished(() => resolve())
+  const { promise, resolve: finish } = Promise.withResolvers<void>()
+  onTestFinished(() => finish())
   const compactRange = spyOnCompaction().mockReturnValueOnce(promise)
   for (let round = 0; round < 5; round++) await replaceLog(storage)
   for (let round = 0; round < 2; round++) await replaceLog(other)
+  return { storage, other, compactRange, finish }
+}
+
+test('runs one compaction at a time, for which writes do not wait', async () => {
+  const { storage, other, compactRange, finish } = await withBlockedCompaction()
   expect(compactRange).toHaveBeenCalledOnce()
+  finish()
+  // One more compaction for each storage covers all that it has deleted meanwhile.
+  await expect.poll(() => endsOf(compactRange), { timeout: 10_000 }).toEqual([2, 5, 2])
+  await Promise.all([storage.close(), other.close()])
+})
+
+test('`close` waits for its running compaction, but not for a queued one or that of another storage', async () => {
+  const { storage, other, compactRange, finish } = await withBlockedCompaction()
+  await other.close()
 
   const closeDatabase = vi.spyOn(ClassicLevel.prototype, 'close')
   onTestFinished(() => closeDatabase.mockRestore())
-  const closed = Promise.all([storage.close(), other.close()])
+  const closed = storage.close()
   await setImmediate()
   expect(closeDatabase).not.toHaveBeenCalled()
-  resolve()
+  finish()
   await closed
-  // One more compaction for each storage covers all that it has deleted meanwhile.
-  expect(compactRange.mock.calls.map(([, end]) => Number(end.slice('entry/'.length)))).toEqual([2, 5, 2])
+  expect(compactRange).toHaveBeenCalledOnce()
 })
 
 test('keeps writing and compacting after a compaction has failed', async () => {
   const storage = await open()
   const compactRange = spyOnCompaction().mockRejectedValueOnce(new Error('Disk full'))
   for (let round = 0; round < 3; round++) await replaceLog(storage)
+  await expect.poll(() => endsOf(compactRange), { timeout: 10_000 }).toEqual([2, 3])
   await storage.close()
-  expect(compactRange).toHaveBeenCalledTimes(2)
 })
 
 test('starts no compaction for writes that delete no old entries', async () => {
