@@ -1,4 +1,4 @@
-/** Transfers leadership, on the leader (thesis §3.10): on request, for the autopilot, or before a stop. */
+/** Transfers leadership (thesis §3.10): on request, or before the leader stops or loses its vote. */
 
 import { OutcomeUnknownError } from '../../common/api/errors.ts'
 import { refusalError, type RequestContext, unknownOutcomeError } from '../../common/time/waiters.ts'

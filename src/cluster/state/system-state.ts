@@ -35,8 +35,8 @@ export class SystemState {
   index: LogIndex = 0
   term: Term = 0
   /**
-   * Each command takes the next revision, even if the command is not executed. A change of the version in
-   * effect also takes a revision, as does opening or closing a session.
+   * Numbers the commands, of which one entry may hold several. Each takes the next revision, even if it is
+   * not executed. So does a change of `version`, and opening or closing a session.
    */
   revision: Revision = 0
   /** The wall time of the last applied command, or 0 before the first command. */
@@ -44,14 +44,15 @@ export class SystemState {
   /** How long the cluster had run at that command, by monotonic clocks. */
   elapsed = 0
   membership: Membership = emptyMembership
-  /** The version of the application in effect. */
+  /** The application version under which the cluster runs commands. */
   version = 1
   /** The version of quorate's own replicated formats in effect. */
   formatLevel = 1
   /**
-   * The id of the last applied effect, if the log stores effects in place of commands (`api/effects.ts`). An
-   * effect is applied only if it follows `head`, so snapshots must include it. `takeChanges` omits it,
-   * because a state machine with effects is never on disk.
+   * The id of the last applied effect: a command's writes and result, which the leader computes and logs in
+   * its place (`api/effects.ts`). Each effect builds on the previous one, and is applied only if that is
+   * `head`, so snapshots must include it. `takeChanges` omits it, because a state machine with effects is
+   * never on disk.
    */
   head: EffectId = noEffect
   readonly sessions: SessionTable

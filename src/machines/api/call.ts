@@ -17,9 +17,9 @@ export type MachineCall =
 export const fireTimers: MachineCall = []
 
 /**
- * The result of {@link fireTimers} if it has left due timers only because a timer that reads its `revision`
- * needs a command of its own. The leader then sends further commands at once. Otherwise the result is the
- * number of changes that the command has made.
+ * A timer handler that reads `revision`, its command's unique number, may use it as an id, so the machine's
+ * other timers need another command. {@link fireTimers} returns this value if due timers are left only for
+ * that reason, and the leader then sends more commands at once. Otherwise it returns its number of changes.
  */
 export const needsRevisions = true
 

@@ -1,6 +1,6 @@
 /**
- * Runs a command or a timer handler as a transaction on the leader's draft, for draft.ts and timer-batch.ts.
- * The transaction only collects writes, so an exception leaves nothing to undo.
+ * Runs a command or a timer handler as a transaction on the draft: the leader's state, including the commands
+ * in flight. The transaction only collects writes, so an exception leaves nothing to undo.
  */
 
 import { argumentError, unexpectedArgumentError } from '../../base/errors.ts'
@@ -18,7 +18,8 @@ import type { DraftState } from './draft-state.ts'
 import { type Candidate, toCandidate } from './limit-guard.ts'
 
 /**
- * Returns the handler's result and change. The change also stores the initial values that the machine lacks.
+ * Returns the handler's result, writes and events, which the log stores in place of the command. The writes
+ * include the initial values from `state()` that the machine's data lacks.
  * @throws whatever the handler throws, or UsageError if a value that it has changed cannot be stored
  */
 export function runHandler(
@@ -31,7 +32,8 @@ export function runHandler(
   const { maxEffectBytes } = draft.limits
   const { term, revision, timestamp } = entry
   const [store, initialWrites] = draft.withInitialValues(instance, entry)
-  // A machine's `elapsed` may include the cluster's downtime (data/expiry.ts), which `clockWrites` record.
+  // `entry.elapsed` is the cluster's running time. A machine's clock may add the downtime, in which all
+  // members were stopped. That is measured by the wall clocks (data/expiry.ts), and `clockWrites` record it.
   const maySetTimer = true
   const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, maySetTimer)
   // `Aliases` detects an object that is shared between rows. Built-in machines are trusted not to share any.
@@ -51,7 +53,7 @@ export function runHandler(
       assertRunning('emit')
       const key = machine.eventKey === undefined ? '' : refusePromise(machine.eventKey(event), 'eventKey()')
       if (typeof key !== 'string') throw unexpectedArgumentError('eventKey()', 'a string', '', key)
-      // If the event takes its value from a written `row`, the effect holds that value only once.
+      // If the event takes its value from a written `row`, the log holds that value only once.
       events.push(encodeEvent(key, event, machine.rowForm === 'value' ? undefined : row))
     },
     setTimer(key, when) {
@@ -68,7 +70,7 @@ export function runHandler(
     revision,
     timestamp,
     elapsed,
-    // The version that the machine's data has reached, which may differ from the version in effect.
+    // The version up to which the data needs no migration. It may differ from the cluster's active version.
     version: reachedVersion(store),
   }
   if (machine.isBuiltIn)

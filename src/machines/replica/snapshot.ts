@@ -4,8 +4,9 @@
  * are encoded as bytes, which are its attachments (common/encoding/encoded.ts).
  *
  * `format` is the first record, and `end` the last. `required` holds the earliest version whose code can run
- * on the data, if that is below the version in effect. The `rows`, `staged` and `events` records belong to
- * the `machine` record before them. `staged` has the rows of the copy that a migration converts.
+ * on the data, if that is below the application version that the cluster has activated. The `rows`, `staged`
+ * and `events` records belong to the `machine` record before them. `staged` has the rows of the copy that a
+ * migration converts. `events` has the machine's recent events, so that a watcher can resume on any member.
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
@@ -32,7 +33,7 @@ export interface StoredMachine extends MachineRows {
 
 export interface StoredMachines {
   readonly machines: ReadonlyMap<string, StoredMachine>
-  /** `null` if the required version is the version in effect. */
+  /** `null` if the required version is the activated one. */
   readonly requiredVersion: number | null
 }
 

@@ -2,8 +2,9 @@
  * Both ends of a `client` connection. Each `data` frame carries one message of a client or of its member
  * (client/protocol.ts).
  *
- * If a client reads slowly, the member holds back non-urgent results (held-results.ts). The client
- * acknowledges results by echoing the member's `receipt` frames.
+ * If a client reads slowly, the member holds back ordinary results (held-results.ts), so that they do not
+ * delay the responses to session requests and high-priority commands, such as lease renewals. The client
+ * echoes the member's `receipt` frames, which tells the member how many bytes of results have arrived.
  */
 
 import { isUtf8 } from 'node:buffer'

@@ -33,7 +33,10 @@ import { leaseTime } from '../shared/schemas.ts'
 interface Lease {
   /** The leader time of the latest renewal. */
   renewedAt: number
-  /** The revision of the latest change to the lease's registrations. */
+  /**
+   * The revision (command number) of the latest change to the lease's registrations. A renewal returns it, so
+   * that the process notices a change without listing them.
+   */
   changedAt: number
   isRevoked?: true
 }
@@ -65,7 +68,7 @@ const maxCharactersPerRemoval = 4096
 /** A revoked lease must outlast the calls of its stopping process, however short its `ttlMs` is. */
 const minRevokedMs = 10_000
 
-/** Effects of format 4 used keys as timer names without escaping. The random digits prevent a collision. */
+/** Older data (format 4) has unescaped keys as timer names. The random digits prevent a collision. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
 
@@ -225,7 +228,6 @@ function onLeaseTimer(context: Context, name: string, erase: Erase): void {
   }
 }
 
-/** Returns the row of a lease, which is created if it is missing. */
 function ensureLease(context: Context, name: string): Lease {
   const { leases } = context.state
   if (!leases.has(name)) {
