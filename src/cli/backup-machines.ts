@@ -14,7 +14,7 @@ import type { Terminal } from './terminal.ts'
 
 export interface BackupContents {
   readonly info: BackupInfo
-  /** The cluster's `elapsed` time at the last command. */
+  /** How long the cluster had run at the last command. Keys expire by this time. */
   readonly elapsed: number
   readonly machines: ReadonlyMap<string, StoredMachine>
 }

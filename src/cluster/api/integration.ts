@@ -13,11 +13,14 @@ import type { Metrics } from './metrics.ts'
  */
 export interface Integration<Node = unknown, Environment = unknown> {
   /**
-   * Lets the leader alone run commands, and replicate their effects (`effects.ts`). `null` if every member
-   * runs each command itself, and migrates its state when a version is activated.
+   * Lets the leader alone run commands, and replicate their changes and results (`effects.ts`). `null` if
+   * every member runs each command itself, and migrates its state when the cluster moves to a new version.
    */
   readonly effects: Effects | null
-  /** @throws OptionsError if the state machine cannot run while the cluster stays at `holdVersion` */
+  /**
+   * @throws OptionsError if the state machine needs data of a later version than `holdVersion`, the latest
+   * version of the application that the cluster may move to automatically
+   */
   checkHoldVersion(holdVersion: number): void
   /** @throws OptionsError if a cluster cannot be created with the state machine's initial state */
   checkNewCluster(): void

@@ -159,7 +159,8 @@ export class Handshake {
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (ours === null || theirs === null) return compatible
     const verdict = compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
-    // Once the cluster exists, the cluster's `voterCount` applies instead of the option.
+    // `voterCount`, the desired number of voters, is recorded in the cluster that each initial member
+    // derives, so they must agree on it. Once the cluster exists, its value replaces the option.
     if (verdict.type === 'mismatch' || cluster !== null || voterCount === this.#options.voterCount)
       return verdict
     const name = ours.find((initial) => initial.id === peer)?.name ?? peer

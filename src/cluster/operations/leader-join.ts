@@ -2,16 +2,16 @@
  * The leader's side of a request to join (ADR 0016). `join.ts` sends the request.
  *
  * The leader keeps no state about a join, so a join survives elections and crashes. It only adds the node as
- * a learner. The autopilot decides later whether the node votes.
+ * a learner. The leader's policy for choosing voters (`autopilot.ts`) decides later whether the node votes.
  *
  * The node may be a former member:
  *
  * - A member that has lost its storage joins under a new id. The old id is removed first, so that names stay
  *   unique.
- * - A member that was evicted, because it had left or was down for long, still has its log and its vote, and
- *   joins under its old id. That id is removed for good once another node takes the name, or after 1,000
- *   later evictions. Until then, members accept its Raft messages, because it may have rejoined and become
- *   the leader while they were down.
+ * - A member that was evicted (dropped from the configuration because it had left or was down for long) still
+ *   has its log and its vote, and joins under its old id. That id is removed for good once another node takes
+ *   the name, or after 1,000 later evictions, which bounds the list. Until then, members accept its Raft
+ *   messages, because it may have rejoined and become the leader while they were down.
  */
 
 import { refusalReason, withoutFix } from '../../common/api/errors.ts'

@@ -11,7 +11,8 @@ import type { Clock } from './clock.ts'
  * - `leaderTasks`: The `whileLeader` tasks end.
  * - `transfer`: A leader transfers its leadership.
  * - `requests`: Pending requests complete.
- * - `snapshot`: An overdue snapshot completes.
+ * - `snapshot`: A snapshot that was long overdue at the node's start completes. Otherwise a node that always
+ *   runs briefly would never compact its log.
  */
 type StopPhase = 'tasks' | 'hooks' | 'leaderTasks' | 'transfer' | 'requests' | 'snapshot'
 
