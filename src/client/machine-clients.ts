@@ -16,8 +16,10 @@ export function createMachineClients<M extends Machines>(
   const clients: Record<string, unknown> = {}
   for (const [name, { resolved }] of Object.entries(machines)) {
     const { minVersion, version, borrowsBytes, timerClock } = resolved
-    // With this timer clock, a query may need the time in the log to tell whether a key has expired.
+    // With `borrowsBytes`, byte arrays in a result need no copy. Only a map has this timer clock, and its
+    // queries may wait for a new command, whose time decides whether a key has expired.
     const queryTraits = { borrowsBytes, needsLogTime: timerClock === 'elapsed-with-downtime' }
+    // The member checks that this client understands the data: `minVersion` to `version` is its range.
     const caller = {
       async propose(call: MachineCall, given: MachineCallOptions, { condition }: CallDetails) {
         const { priority, idempotencyKey } = given

@@ -14,7 +14,8 @@ export async function verifySnapshot(store: SnapshotStore, { data }: Snapshot): 
   try {
     for await (const _ of store.read(data));
   } catch (error) {
-    // A `UsageError` means that `data` is not a reference: a `RawNode` may keep its snapshot inline.
+    // A `UsageError` means that `data` is not a reference into the store: a `RawNode` may keep its snapshot
+    // inline.
     if (!(error instanceof UsageError)) throw error
   }
 }

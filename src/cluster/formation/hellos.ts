@@ -5,8 +5,9 @@
  *
  * A hello also names the sender's incarnation, that is, its process. `peers/health/incarnations.ts` decides
  * whether that process is the member itself, or a copy that runs on cloned or rolled-back data. This node
- * accepts one process of each member, and ignores all others. A stranger is a peer that is not in this node's
- * membership.
+ * accepts one process of each member, and ignores all others, which are shut out. A stranger is a peer
+ * outside this node's membership. An admission is the entry that binds an added member to its storage id, a
+ * random number that identifies its disk.
  */
 
 import { RefusedError, wipedError } from '../../common/api/errors.ts'
@@ -202,7 +203,6 @@ export class Hellos {
     return sender === 'accepted'
   }
 
-  /** Has the handshake judge a hello, and acts on the verdict. */
   async #receiveHello(peer: NodeId, hello: Hello, kind: 'request' | 'response'): Promise<void> {
     const { id, name } = this.#options
     const { lifecycle, tasks, core, applier, identity, peers, incarnations } = this.#parts
@@ -211,7 +211,8 @@ export class Hellos {
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
     switch (verdict.type) {
       case 'wiped':
-        // Only a node that is configured with a name can change its id.
+        // The cluster knows this id from a storage that this node lacks, so the node needs a new id. Only a
+        // node that is configured with a name chooses its own.
         if (name === null) throw wipedError(id, peer)
         return this.#conflicts.takeNewId(
           `node ${peers.nameOf(peer)} knows id ${id} as a current or former member`,
@@ -233,14 +234,10 @@ export class Hellos {
     tasks.wake()
   }
 
-  /**
-   * On the leader, commits the admission of a member that is `joining`: the entry that binds the member to
-   * its storage id. After a failure, that member sends another hello.
-   */
+  /** On the leader, commits a member's admission. After a failure, that member sends another hello. */
   async #proposeAdmission(node: NodeId, storageId: number): Promise<void> {
     const { tasks, liveness, proposals } = this.#parts
-    // The member sends no messages or reports until it is admitted, and the autopilot would evict it as
-    // silent.
+    // The member sends no messages or reports until it is admitted, and the leader would remove it as silent.
     liveness.recordMessage(node)
     const context = tasks.context(admissionTimeouts * this.#options.electionTimeoutMs)
     await promiseTry(() => proposals.propose({ type: 'admit', node, storageId }, context)).catch(() => {})

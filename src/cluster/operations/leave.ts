@@ -1,6 +1,7 @@
 /**
- * Implements `RaftNode.leave` (ADR 0016). The member gives up its vote, then its jobs and locks, and then
- * asks the leader to evict it.
+ * Implements `RaftNode.leave` (ADR 0016). The member gives up its vote, then its work in the built-in job
+ * queues and locks, and then asks the leader to evict it: to remove it but let it rejoin. A clearance is the
+ * leader's confirmation of the first or the last step.
  */
 
 import { refusalReason, RefusedError, withoutFix } from '../../common/api/errors.ts'

@@ -1,7 +1,8 @@
 /**
  * Decides when the leader may activate a later version of the application. Each member periodically reports
- * the highest version that it allows. Once all members allow a later version, the leader starts a round, in
- * which it asks each for a new report. The version is confirmed if all new reports allow it too.
+ * the highest version that it allows: that of its code, limited by its `holdVersion` option. Once all members
+ * allow a later version, the leader starts a round, in which it asks each for a new report. The version is
+ * confirmed if all new reports allow it too.
  *
  * Old reports are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped
  * to be rolled back. If the other nodes are upgraded meanwhile, all latest reports say 2. Activating
@@ -64,6 +65,7 @@ export class Confirmation {
     const { confState, confIndex } = applier.membership
     const members = memberIds(confState)
     const version = Math.min(...members.map((id) => reports.latest(id)?.allowedVersion ?? 1))
+    // A member that is rejoining after losing its disk is not in `members`, but may run the old version.
     if (version <= applier.version || rejoins.awaited().length > 0) {
       this.cancel()
       return null

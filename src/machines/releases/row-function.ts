@@ -1,7 +1,7 @@
 /**
- * Checks the result of a migration's row function. An arrow function without braces returns its expression,
- * so `(row) => delete row.legacy` would replace each row with `true`, and `(row) => (row.tags ??= [])` with
- * an array.
+ * Checks the result of a migration's row function, which converts each row of a table. An arrow function
+ * without braces returns its expression, so `(row) => delete row.legacy` would replace each row with `true`,
+ * and `(row) => (row.tags ??= [])` with an array.
  */
 
 import { isObject } from '../../base/validate.ts'

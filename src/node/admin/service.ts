@@ -116,17 +116,16 @@ const handlers: Handlers = {
   },
 }
 
-/** Returns whether a request of this type can change the cluster or its data. */
 export function isChange(type: AdminType): boolean {
   return handlers[type].kind === 'change'
 }
 
-/** Returns the handler of a change that has no result. */
 function change<Args>(call: (member: Node, args: Args, options: CallOptions) => Promise<unknown>) {
   const run = (member: Node, args: Args, options: CallOptions) => call(member, args, options).then(() => null)
   return { kind: 'change', run } as const
 }
 
+/** Calls one command or query of a machine. */
 function methodHandler(kind: 'read' | 'change'): Handlers['queryMachine'] {
   return {
     kind,
@@ -140,6 +139,7 @@ function methodHandler(kind: 'read' | 'change'): Handlers['queryMachine'] {
   }
 }
 
+/** Streams the output of an operation: work that a built-in machine offers, such as an export. */
 function operationHandler(kind: 'read' | 'change'): Handlers['readMachine'] {
   return {
     kind,
@@ -247,6 +247,7 @@ export class AdminService {
   }
 }
 
+/** Chooses how current the list of revoked certificate names must be. Local reads cannot await a quorum. */
 function accessOf(kind: Handlers[AdminType]['kind'], args: object): Access {
   if (kind === 'query') return kind
   return kind !== 'change' && 'isLocal' in args && args.isLocal === true ? 'local' : 'quorum'

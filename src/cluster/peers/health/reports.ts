@@ -153,8 +153,8 @@ export class Reports {
     const others = Array.from(this.#known, ([id, known]): RelayedReport => [
       id,
       Math.ceil(now - known.silentSince),
-      // A relayed report omits `voters`. Only a report that comes directly from a member confirms a voter,
-      // and the lists would make the response grow with the square of the number of members.
+      // A relayed report omits `voters`. That list tells a lagging node of new voters, but is read only from
+      // direct reports, and the lists would make the response grow with the square of the number of members.
       known.report && { ...known.report, voters: [] },
     ])
     const limit = Math.floor(this.#options.maxMessageBytes / bytesPerRelayedReport)
@@ -191,7 +191,7 @@ export class Reports {
       packageVersion: this.#provided('packageVersion'),
       hasDiverged: this.#provided('hasDiverged'),
       createdAt: this.#provided('createdAt'),
-      // Only an embedding that monitors its connections provides this field (`operations/embedding.ts`).
+      // This field is provided only if the node's owner, such as `openNode`, monitors its connections.
       ...(failingLinks && { failingLinks: failingLinks() }),
     }
   }

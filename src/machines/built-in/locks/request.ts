@@ -121,7 +121,7 @@ class LockRequest {
     }
   }
 
-  /** Resolves with the token if the lock is granted. A request that waits also retries a failed claim. */
+  /** Resolves with the fencing token if the lock is granted. A request that waits retries a failed claim. */
   #claim(): Promise<number | null> {
     this.#wake = new AbortController()
     const { signal } = this.#givenUp
@@ -185,9 +185,9 @@ class LockRequest {
   }
 
   readonly #onCallerAbort = (): void => {
-    // Later requests with `ifAvailable` wait for the release of this one, unless this one has itself waited
-    // for aborted requests. That wait may have made it time out, and each request would then make the next
-    // one time out.
+    // Later requests with `wait: false` would find the lock taken, so they await the release of this one,
+    // unless this one has itself waited for aborted requests. That wait may have made it time out, and each
+    // request would then make the next one time out.
     const { name, firstRelease } = this.#place
     if (this.#earlierAborts === undefined) this.#parts.aborted.add(name, firstRelease.promise)
     this.#giveUp(this.#options.signal?.reason)
