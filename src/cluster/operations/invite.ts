@@ -1,5 +1,6 @@
 /**
- * Lets members with an empty storage find a recovered or restored node (ADR 0016).
+ * Lets members with an empty storage find a recovered node: one that has become the only member of a new
+ * cluster, after a lost quorum or from a backup (ADR 0016).
  *
  * The `members` or `join` option of the empty members may not list that node, for example because the node
  * has replaced an initial member. The empty members would then assume that no cluster exists, and bootstrap

@@ -30,8 +30,8 @@ export interface BackupInfo {
    */
   readonly version: number
   /**
-   * The format level that was in effect. Only a version of quorate that supports this level can restore
-   * the backup.
+   * The version of quorate's own replicated formats that was in effect. Only a release of quorate that
+   * supports it can restore the backup.
    */
   readonly formatLevel: number
   /** The size of the state in bytes. */

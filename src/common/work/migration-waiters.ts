@@ -1,7 +1,7 @@
 /**
- * Holds the commands that were refused with `migrating`, until the migration in progress has ended. If they
- * were retried meanwhile, thousands of them would overload the leader, and the commands of other machines
- * would be refused.
+ * Holds the commands that were refused with `migrating`, until the leader has converted their state machine's
+ * data to a new version. If they were retried meanwhile, thousands of them would overload the leader, and the
+ * commands of other machines would be refused.
  */
 
 import type { Clock } from '../time/clock.ts'

@@ -29,7 +29,7 @@ export function serveClients(
     const checkRequest = isMember ? undefined : permissions?.admit(names, machines, node.keys)
     if (checkRequest instanceof TransportError) return checkRequest
     // The addresses from which other members have connected. A client tries them if a member's recorded
-    // address fails, and then accepts only the `expected` process.
+    // address fails, as with stale DNS. Another process may be there by now, so it accepts only `expected`.
     const sources: ServingMember['sources'] = () =>
       transport.observedSources().flatMap(({ id, instanceId, ...source }) => {
         const recorded = node.addressOf(id)

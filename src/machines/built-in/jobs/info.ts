@@ -10,7 +10,7 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
   readonly schedule: string
   /** Whether `pause` is in effect. */
   readonly isPaused: boolean
-  /** The next slot to start, or `null` if the calendar has no more. */
+  /** The next slot (a time at which the job is due) to start, or `null` if the calendar has no more. */
   readonly nextSlot: number | null
   /**
    * The slot that is running or waits for another attempt, with the attempts so far and the error of the last

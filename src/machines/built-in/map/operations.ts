@@ -1,6 +1,8 @@
 /**
  * The operations that `quorate-raft map` calls. Each runs on one member, and combines the map's commands and
- * queries (api/operation.ts). Arguments have packed values, and scans have stored ones (values.ts).
+ * queries (api/operation.ts). Values in arguments are encoded only if they are large or contain bytes, and
+ * those in scans always are (values.ts). A registered key is tied to a running process's lease, and a change
+ * takes it from that process.
  */
 
 import { type Encoded, isSameEncoding } from '../../../common/encoding/encoded.ts'
@@ -31,7 +33,7 @@ export interface WriteResult {
   readonly kept: readonly string[]
 }
 
-/** An item of `watch`. One without a change only advances the position. */
+/** An item of `watch`. One without a change only advances the position, from which a watch can resume. */
 interface WatchStep {
   readonly position: string
   readonly change?: MapEvent<unknown>
@@ -96,7 +98,6 @@ function* toPages<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number): 
   if (page.length > 0) yield page
 }
 
-/** Yields the keys of the latest state in pages. */
 async function* scan(context: Context, prefix: string, selection: Selection): AsyncGenerator<ScannedKey[]> {
   yield* scanState(await captureLatest(context), prefix, selection)
 }
