@@ -14,7 +14,7 @@
  * any other   `onWaiting`                        the connection ends
  * ```
  *
- * A member is `split` while its restored or recovered cluster and the one that it replaced both run.
+ * A member is `split` if its cluster was restored or recovered, but the old cluster still has a leader.
  *
  * `member-search.ts` sets `onWaiting`. Once the search has chosen this connection, `link.ts` and
  * `subscription.ts` set the other callbacks.

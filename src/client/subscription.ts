@@ -62,7 +62,7 @@ export class Subscription {
   #pins = 0
 
   /**
-   * Returns whether the client may move from a healthy member, for faster writes, to one that has applied the
+   * Returns whether the client may leave a healthy member (`placement.ts`) for one that has applied the
    * commands up to number `revision`. That member would refuse a subscriber with a later position.
    */
   canMove(revision: number): boolean {

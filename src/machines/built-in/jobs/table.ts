@@ -90,8 +90,8 @@ export const jobCommands = {
   },
 
   /**
-   * Sent by a runner whose schedule differs from the stored one, whose runners may all be gone after a
-   * rollback. A repeat after `contestMs` stores `schedule`, unless one of them has called `advance` since.
+   * Asks to replace the stored schedule, whose runners may all be gone after a rollback. A repeat after
+   * `contestMs` in the same term stores `schedule`, unless one of those runners has called `advance` since.
    */
   contest(context: Context, name: string, schedule: Schedule, now: number): void {
     const { state, elapsed, term } = context

@@ -1,8 +1,8 @@
 /**
  * Holds back a process's requests for a lock, so that they reach the log in the order of its calls. A
  * **blocker** is a promise that must settle first, usually the answer to an earlier request. Requests of one
- * **kind**, such as shared requests, may reach the log in any order, so their answers do not hold back
- * further requests of that kind.
+ * **kind**, such as shared requests, may reach the log in any order, so a request need not wait if all
+ * blockers are answers to requests of its kind.
  */
 
 /** An opaque value, which is only compared with `===`. */

@@ -46,7 +46,8 @@ export function locks(): Machine<LocksClient> {
   )
   const claim = schema<Claim>('a mode, a member, a lease and whether to wait', isClaim)
   const needs: BuiltInNeeds = {
-    // A command with a lock as its `fence` runs only while this returns the token of that lock.
+    // The call option `fence` makes a command conditional on holding a lock, so that a former holder cannot
+    // write. The command runs only while this function returns the token of that lock.
     tokenOf: ({ requests }: LockTable, key: string) => requests.get(key)?.token,
     // Locks must work when the storage quota is reached, because the application may need a lock to delete
     // data.

@@ -185,7 +185,7 @@ class LockRequest {
   }
 
   readonly #onCallerAbort = (): void => {
-    // Later requests with `wait: false` would find the lock taken, so they await the release of this one,
+    // Later requests with `wait: false` could find the lock taken, so they await the release of this one,
     // unless this one has itself waited for aborted requests. That wait may have made it time out, and each
     // request would then make the next one time out.
     const { name, firstRelease } = this.#place

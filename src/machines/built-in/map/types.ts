@@ -13,8 +13,9 @@ export interface SetOptions {
    *
    * The members measure an outage with their wall clocks. Setting the clocks of a running cluster expires no
    * key, and neither does correcting clocks that had jumped back. After the clocks have jumped back, outages
-   * of up to twice that jump do not count toward the time to live, even days later, because the members
-   * cannot tell them from a correction of the clocks.
+   * of up to twice that jump do not count toward the time to live, even days later. The members discount the
+   * jump once because they cannot tell an outage from a correction of the clocks. They discount it again
+   * because the jump may have hidden an earlier outage, which must not count for keys that were set after it.
    *
    * A key that a linearizable or `lease` read has reported as missing stays missing. If such a read meets a
    * key that should have been deleted over a second ago, the read waits for the leader to commit a command.
