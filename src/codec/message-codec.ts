@@ -1,8 +1,8 @@
 /**
- * Maps messages to raftpb.Message, with these extensions: `fingerprint` and `incarnation` identify the
- * sender's cluster and process, `session` exposes responses from before a follower was re-added, `priority`
- * ranks candidates, `committed` is the sender's last committed entry, and `requireQuorum` rules out a lease
- * read.
+ * Maps messages to raftpb.Message, with these extensions: `cluster` and `fingerprint` identify the sender's
+ * cluster, `incarnation` its process, and `session` a response from before a follower was re-added.
+ * `priority` ranks candidates, `committed` is the sender's last committed entry, and `requireQuorum` rules
+ * out a lease read.
  */
 
 import { isRaftError, OptionsError } from '../base/errors.ts'

@@ -14,7 +14,7 @@
  * | first version      | Cluster    | The lowest allowed version of the initial members; never reverted   |
  * | `activeVersion`    | Cluster    | The **version in effect**, under which commands and queries run (3) |
  * | `requiredVersion`  | Cluster    | The earliest version whose code can run on the state (4)            |
- * | `confirmedVersion` | Term       | The version up to which the leader may migrate the machines         |
+ * | `confirmedVersion` | Term       | The version up to which the leader may migrate the machines (7)     |
  * | `commandVersion`   | Command    | The version that must be in effect for the command to run           |
  * | `initialVersion`   | Definition | The version of the state that the code creates, before any command  |
  *
@@ -26,7 +26,7 @@
  * | `minVersion`        | Definition | The earliest data version that its code understands                  |
  * | `dataVersion`       | Data       | The version of the latest migration that it has had, or 1 (5)        |
  * | `reachedVersion`    | Data       | The version up to which it needs no migration, or 0 without data (6) |
- * | `recordableVersion` | Data       | The limit for raising the reached version without a migration        |
+ * | `recordableVersion` | Data       | The limit for raising the reached version without a migration (8)    |
  * | `neededVersion`     | Call       | The data version without which it waits or fails                     |
  *
  * 1. It is `version` in a `StateMachine`, in the node's `Config` and in a member's report. With machines, it
@@ -39,6 +39,10 @@
  * 6. It is `version` in the context of a machine's handlers. A machine has no migration for most versions: if
  *    its latest migration is 3, and another machine has completed migration 5, then its data version is 3 and
  *    its reached version becomes 5.
+ * 7. In a new term, the members must report again that they support a pending migration, so that it does not
+ *    complete in the middle of a rollback.
+ * 8. It is at most the supported and the required version. Another release may have a migration above either,
+ *    which would never run on data that had already reached its version.
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -49,7 +53,7 @@ export interface VersionRange {
   readonly version: number
 }
 
-/** An upgrade takes a step for every lower version, so a date such as 20250101 would block all members. */
+/** An upgrade passes through every lower version, so a date such as 20250101 would block all members. */
 const maxVersion = 10_000
 
 const numberingFix = 'Versions are consecutive, and the first migration has the number 2'

@@ -20,7 +20,7 @@ type RecordName =
   | `deleted/${string}`
   /** The latest compatible release's fields, which reveal renames in the next one (releases/edits.ts). */
   | 'declaration'
-  /** The length of the cluster's outages, which timers may add to its running time (expiry.ts). */
+  /** The time that the cluster's `elapsed` omits, such as outages, which timers may count (expiry.ts). */
   | 'downtime'
 
 export function metaText(store: Store, name: RecordName): string | undefined {

@@ -32,8 +32,8 @@ export function runHandler(
   const { maxEffectBytes } = draft.limits
   const { term, revision, timestamp } = entry
   const [store, initialWrites] = draft.withInitialValues(instance, entry)
-  // `entry.elapsed` is the cluster's running time. A machine's clock may add the downtime, in which all
-  // members were stopped. That is measured by the wall clocks (data/expiry.ts), and `clockWrites` record it.
+  // `entry.elapsed` is the cluster's running time. A machine's clock may add the time that it omits, such as
+  // an outage of all members. The wall clocks measure that (data/expiry.ts), and `clockWrites` record it.
   const maySetTimer = true
   const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, maySetTimer)
   // `Aliases` detects an object that is shared between rows. Built-in machines are trusted not to share any.

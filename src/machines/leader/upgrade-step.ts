@@ -29,7 +29,7 @@ export function runUpgradeStep(draft: DraftState, instance: Instance, entry: App
       // A migration converts a staged copy of the data. This drops the copy of an abandoned migration.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', [], []]))
     case 'record-version':
-      // Records that the data needs no migration up to this version. A staged copy would lack that record.
+      // Records that the data needs no migration up to this version. Drops any staged copy, which lacks that.
       return draft.apply(instance, toCandidate(idle, [name, 'discard', versionWrites(step.version), []]))
     case 'record-declaration':
       // Records the fields of this release's `state()`, to detect changes that need a migration later.

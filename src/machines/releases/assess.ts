@@ -13,7 +13,7 @@
  * A field is a top-level property of the state, and `state()` returns the fields' initial values.
  *
  * 1. A command stores the initial values itself. A query first waits for the leader to store them.
- * 2. Calls fail if the migration has failed, or the cluster cannot use its version (replica/refusal.ts).
+ * 2. Calls fail if the migration has failed, or the cluster cannot activate its version (replica/refusal.ts).
  * 3. Except with the cause `conflict` or `early-field`, where a migration would damage the data.
  *
  * In any state, commands and timers also wait while a migration is due or running (replica/due-work.ts).

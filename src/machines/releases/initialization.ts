@@ -3,8 +3,9 @@
  * when the leader's release first has it. Until then, replica/instance.ts adds the values to a copy of the
  * store.
  *
- * Migrations are numbered by the application's versions, and wait until the cluster activates theirs.
- * `dataVersion` is the data's latest migration, and `minVersion` the earliest that the release can serve.
+ * Each migration has a version of the application. `activeVersion` is the version in effect in the cluster,
+ * `dataVersion` that of the data's latest migration, and `minVersion` the earliest data version that the
+ * release can serve (common/api/version-range.ts).
  */
 
 import type { ResolvedMachine } from '../api/definition.ts'

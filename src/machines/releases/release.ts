@@ -68,7 +68,7 @@ export function examineRelease(
 
 /**
  * @throws OptionsError if `holdVersion`, the latest version that the cluster may activate, is below
- * `minVersion`, the earliest data that the machine understands. The machine would keep refusing its calls
+ * `minVersion`, the earliest data version that the machine understands. It would keep refusing its calls
  */
 export function assertHoldVersion({ name, machine: { minVersion } }: Release, holdVersion: number): void {
   if (holdVersion >= minVersion) return

@@ -3,8 +3,8 @@
  * data. A machine whose calls are refused is **paused**.
  *
  * The **data version** is that of the data's latest migration. Code understands the data from its
- * `minVersion` to its `version`. A migration runs only once the cluster's `activeVersion` has reached it,
- * which requires the support of all members.
+ * `minVersion` to its `version`. Stored data is migrated only up to the cluster's `activeVersion`, which
+ * rises only with the support of all members.
  */
 
 import { RefusedError } from '../../common/api/errors.ts'
