@@ -148,6 +148,8 @@ export class Handshake {
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The peer has seen this node with a cluster. The storage was thus rolled back, and may have lost a vote.
+    // This check makes it safe for a named node to resume an interrupted join. A node with an `id` relies on
+    // the detection of old copies in `peers/health/incarnations.ts`.
     if (hasRun && this.#options.name !== null) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#judgeOrigin(peer, hello)

@@ -5,9 +5,9 @@
  *
  * A hello also names the sender's incarnation, that is, its process. `peers/health/incarnations.ts` decides
  * whether that process is the member itself, or a copy that runs on cloned or rolled-back data. This node
- * accepts one process of each member, and ignores all others, which are shut out. A stranger is a peer
- * outside this node's membership. An admission is the entry that binds an added member to its storage id, a
- * random number that identifies its disk.
+ * accepts one process of each member, and ignores all others. A stranger is a peer outside this node's
+ * membership. An admission is the entry that binds an added member to its storage id, a random number that
+ * identifies its storage.
  */
 
 import { RefusedError, wipedError } from '../../common/api/errors.ts'
@@ -237,7 +237,7 @@ export class Hellos {
   /** On the leader, commits a member's admission. After a failure, that member sends another hello. */
   async #proposeAdmission(node: NodeId, storageId: number): Promise<void> {
     const { tasks, liveness, proposals } = this.#parts
-    // The member sends no messages or reports until it is admitted, and the leader would remove it as silent.
+    // The member sends no messages or reports until it is admitted, and the leader would evict it as silent.
     liveness.recordMessage(node)
     const context = tasks.context(admissionTimeouts * this.#options.electionTimeoutMs)
     await promiseTry(() => proposals.propose({ type: 'admit', node, storageId }, context)).catch(() => {})

@@ -89,6 +89,7 @@ export class MessageFilter {
   }
 
   /**
+   * Greets a sender that fails the check.
    * @throws RefusedError unless the sender of a request is part of this node's cluster, and is not a clone or
    * an old copy
    */

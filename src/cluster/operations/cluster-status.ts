@@ -86,7 +86,7 @@ export interface ClusterStatus {
    * postpones it with `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
-  /** The names whose certificates are revoked. */
+  /** The names that {@link RaftNode.revoke} has banned from the cluster. */
   readonly revoked: readonly string[]
   /** The members in order of id, including this one. */
   readonly members: readonly MemberStatus[]

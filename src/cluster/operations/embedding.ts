@@ -62,7 +62,7 @@ export interface EmbeddedNode {
   readonly config: Config<'name' | 'clock' | 'log' | 'stateMachine' | 'maxCommandBytes' | 'limits'>
   /** Only the test cluster uses `failure` and `stop`, to notice a failure and to imitate a crash. */
   readonly lifecycle: Pick<NodeParts['lifecycle'], 'hasStopped' | 'onStopped' | 'failure' | 'stop'>
-  /** The revoked certificate names that this node has applied. */
+  /** The revoked member names that this node has applied. */
   readonly revocations: Pick<NodeParts['revocations'], 'areKnown' | 'has'>
   /** Tells whether only a CRC-32, which a client could forge, identifies an idempotency key's command. */
   readonly keys: Pick<NodeParts['applier'], 'formatLevel' | 'lacksDigest'>

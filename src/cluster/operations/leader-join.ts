@@ -10,8 +10,8 @@
  *   unique.
  * - A member that was evicted (dropped from the configuration because it had left or was down for long) still
  *   has its log and its vote, and joins under its old id. That id is removed for good once another node takes
- *   the name, or after 1,000 later evictions, which bounds the list. Until then, members accept its Raft
- *   messages, because it may have rejoined and become the leader while they were down.
+ *   the name, or after 1,000 later evictions, to bound the list of evicted ids. Until then, members accept
+ *   its Raft messages, because it may have rejoined and become the leader while they were down.
  */
 
 import { refusalReason, withoutFix } from '../../common/api/errors.ts'

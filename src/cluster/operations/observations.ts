@@ -2,7 +2,7 @@
  * Turns the members' reports and their liveness into what the leader needs to manage the membership: the
  * facts for `voter-plan.ts`, and the learners to evict. A report is what a member periodically tells the
  * others about itself. The *autopilot* is the option with which the leader chooses the voters and removes
- * dead learners by itself. A member is *leaving* if it departs for good.
+ * dead learners by itself. A member is *leaving* once it has called `leave()`.
  */
 
 import type { NodeId } from '../../core/types.ts'

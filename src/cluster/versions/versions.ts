@@ -1,6 +1,6 @@
 /**
  * The log decides which version of the application is in effect: one kind of entry activates a version, and
- * another reverts it. This file appends those that need no operator:
+ * another reverts it (`state/version-changes.ts`). This file appends those that need no operator:
  *
  * - A new cluster activates the version and format level (the version of quorate's own formats) that its
  *   initial members share. That needs no confirmation.
@@ -63,9 +63,7 @@ export class Versions {
     parts.reports.provide('packageVersion', () => packageVersion)
   }
 
-  /**
-   * Appends an activation or a reversion if either is due. Called after each applied batch.
-   */
+  /** Appends an activation or a reversion if either is due. Called after each applied batch. */
   update(): void {
     const { lifecycle, core, applier, rejoins } = this.#parts
     if (!lifecycle.hasCore || lifecycle.hasStopped()) return
