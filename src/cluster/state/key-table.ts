@@ -5,8 +5,8 @@
  * Snapshots and on-disk state machines store the table as key-value records. Keys are appended to blocks in
  * their stored form, and each block is one record, so a snapshot encodes nothing and handles few records.
  *
- * To tell a retry from another command, a key has its command's CRC and, in newer formats, a SHA-256 digest.
- * A second record holds a block's digests. They count toward no limit, so all formats evict the same keys.
+ * To tell a retry from another command, a key has its command's CRC and, from format level 2 on, a digest.
+ * A second record holds a block's digests. They count toward no limit, so all levels evict the same keys.
  *
  * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
  * keys back. That changes no outcome, because each lookup is preceded by `evict`, which removes them again.

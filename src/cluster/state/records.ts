@@ -26,7 +26,7 @@ export const ownerKey = 'owner'
  * | `head`              | JSON: the term and the counter of the last applied effect, if there is one     |
  * | `session`, `result` | Client sessions (`session-table.ts`)                                           |
  * | `outcomes`, `keys`  | Blocks of idempotency keys (`idempotency-keys.ts`, `key-table.ts`)             |
- * | `digests`           | From format level 2 on, the SHA-256 of each command in the block named         |
+ * | `digests`           | From format level 2 on, a truncated SHA-256 of each command in the named block |
  */
 const recordTypes = /* @__PURE__ */ new Set([
   ownerKey,

@@ -6,8 +6,8 @@
  *     frame  = length:u32 (key value)*
  *
  * `end` is a frame of length 0. The length of a frame is big-endian. A key and a value are each preceded by
- * their length as a varint (`records.ts` lists the keys). Format version 4 has no `outcomes` records, which
- * store idempotency keys.
+ * their length as a varint (`records.ts` lists the keys). Format version 4 has no `outcomes` records, one of
+ * the two tables of idempotency keys.
  */
 
 import { isUnsupportedFormat } from '../../base/errors.ts'

@@ -55,7 +55,7 @@ export class VersionChanges {
 
   /**
    * Returns the highest version that may stay in effect in `term` before the members have confirmed again
-   * that they support it, since one may have been rolled back.
+   * that they support it, because a member may have returned to earlier code.
    */
   confirmedVersion(term: Term): number {
     return this.#upgrade?.confirmedVersion(term) ?? Infinity

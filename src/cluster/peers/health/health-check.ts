@@ -102,7 +102,7 @@ export class HealthCheck {
   /**
    * The health that is sent in reports, which is the first problem that applies. It omits a suspension, in
    * which a member votes but refuses calls: `split` (a cluster that this one replaces still has a leader) or
-   * `diverged` (its state differs from the majority's). That would hide from the peers whether it can vote.
+   * `diverged` (its state differs from the majority's). Reporting it would hide whether the member can vote.
    */
   get #withoutSuspension(): Health {
     const { lifecycle, liveness, writes, applier } = this.#parts

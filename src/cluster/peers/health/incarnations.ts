@@ -21,9 +21,9 @@
  *    P then raises its progress, so that Q is ignored under step 1 from then on, and cannot take over
  *    during a later restart of P.
  *
- * The hello of step 2 reaches a running P because the transport tries the member's recorded address first,
- * and never replaces a working connection to that address. A member that moves after a power loss is
- * therefore accepted only once the connections to its old address have timed out.
+ * The hello of step 2 reaches a running P because the TCP transport dials another address only if the
+ * member's recorded address fails, and stays connected to P when Q connects. A member that moves after a
+ * power loss is therefore accepted only once the connections to its old address have failed or timed out.
  *
  * During a partition, two nodes may accept different processes of a member. Once they exchange hellos, one
  * choice *prevails* (`#conflictRule`), and the other process is *shut out*: it no longer takes part, even
@@ -33,9 +33,9 @@
  *
  * Four kinds of copies are detected too late (docs/guide/failures.md#undetectable-copies):
  *
- * - A very recent copy, which lacks at most two election timeouts of progress. It looks like a restart until
- *   the original is heard from, or a leader finds that acknowledged entries are missing. If both processes
- *   have acknowledged writes by then, both may be shut out.
+ * - A very recent copy, which lacks only writes that no reported progress covers yet (up to about two
+ *   election timeouts). It looks like a restart until the original is heard from, or a heartbeat shows that
+ *   it lacks acknowledged entries. If both processes have acknowledged writes by then, both may be shut out.
  * - A copy that reaches only members with no newer data, and forms a quorum with them. If the members with
  *   newer data also have a quorum, the two sides ignore each other for as long as the copy's side keeps its
  *   own leader. If only the copy's side has a quorum, it keeps serving. If that quorum includes a member that
@@ -45,10 +45,10 @@
  *   another member already follows the copy. That learner can lose its data once the copy has restarted
  *   `maxAncestors` times, or if the voters have changed since the copy was made.
  * - A process that is cloned with its memory, so that both processes have the same token. The one that falls
- *   behind shuts itself out once its leader, or any member if it has no leader, reports the newer data. It
- *   does not shut itself out while it is the leader.
+ *   behind shuts itself out once a heartbeat or a hello from its leader, or any member's hello if it has no
+ *   leader, shows the newer data. It does not shut itself out while it is the leader.
  *
- * For each hello, `formation/hellos.ts` calls `observe`, and then `merge` if the sender is accepted.
+ * For each hello within a cluster, `formation/hellos.ts` calls `observe`, then `merge` if it is accepted.
  */
 
 import { ShutOutError } from '../../../common/api/errors.ts'

@@ -34,7 +34,7 @@ export class Peers {
   }
 
   /**
-   * Tells the transport of revoked certificates, new or changed addresses, and former members, whose
+   * Tells the transport of revoked certificate names, new or changed addresses, and former members, whose
    * connections it may close. Returns the previous membership.
    */
   update(membership: Membership): Membership {
