@@ -1,4 +1,7 @@
-/** `map export`, which reads a running cluster or a backup. */
+/**
+ * `map export`, which reads a running cluster or a backup. It omits registered keys: those that a process has
+ * created with the map's `register`, and that last only while it renews their lease.
+ */
 
 import { parseValue } from '../../common/encoding/codecs.ts'
 import type { Encoded } from '../../common/encoding/encoded.ts'

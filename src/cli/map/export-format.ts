@@ -21,7 +21,10 @@ export type AddEntry = (entry: FileEntry) => void
 /** The maps and the key prefix from the header lines of a file. */
 export interface Origin {
   readonly maps: ReadonlySet<string>
-  /** Present only if the file is exactly one export. */
+  /**
+   * Present only if the file is exactly one export. Only then does it surely list a map's unregistered keys
+   * under one prefix, which `--prune` needs because it deletes the others there.
+   */
   readonly prefix: string | undefined
 }
 

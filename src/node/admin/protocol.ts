@@ -64,7 +64,7 @@ interface MachineRequest {
 
 interface OperationRequest {
   /**
-   * The name of the machine, the name of an operation (work that a built-in machine offers to the command)
+   * The name of the machine, the name of an operation (work that a built-in machine offers to the CLI)
    * and the arguments, as an encoded array. It is not part of the JSON, because base64 would make a value too
    * large for a request.
    */

@@ -128,8 +128,8 @@ export class WriteGroup implements PendingRecord {
   }
 
   /**
-   * Adds a `state` operation (the log's hard state, bounds and metadata), if the record changes that state.
-   * The segment then does not depend on earlier ones.
+   * Adds a `state` operation (the log's hard state, bounds, configuration and metadata), if the record
+   * changes that state. The segment then does not depend on earlier ones.
    */
   prepareForNewSegment(): void {
     const { walIndex, compacted } = this.#log

@@ -44,7 +44,7 @@ const retriesPerTimeout = 32
 /** A node that records every call to its transport handler. */
 export class Peer implements ClusterTransportHandler {
   readonly id: NodeId
-  /** `ClusterTransport` adds the members that a `RaftNode` needs. Tests of them call `skipWithout` first. */
+  /** `ClusterTransport` adds what a `RaftNode` needs. Tests of those additions call `skipWithout` first. */
   readonly transport: Transport & Partial<Omit<ClusterTransport, keyof Transport>>
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}

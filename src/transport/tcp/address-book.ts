@@ -172,7 +172,8 @@ export class AddressBook {
 
   /**
    * Records a source that another member has observed. The next dial does not switch to it if this node has
-   * itself observed a source of the same peer process (`instanceId`).
+   * itself observed a source of the same peer process (`instanceId`), because the report then does not show
+   * that the peer has restarted elsewhere.
    */
   setReported(source: Source): void {
     const peer = this.#getOrAdd(source.id)

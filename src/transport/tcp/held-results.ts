@@ -12,8 +12,9 @@ import { FrameType } from './framing.ts'
 
 const maxHeldBytes = 64 * 2 ** 20
 /**
- * Results wait while the socket's queue has this size. It exceeds the initial limit on unacknowledged events
- * for the client's watchers (`eventWindow` in client/protocol.ts), so that they cannot starve results.
+ * Results wait while the socket's queue has this size. Events for the client's watchers cannot starve them:
+ * even with a grown window, the member stops adding events once they fill half this size
+ * (`EventWindow.room`). A large or non-ASCII batch can exceed this size, but only until it drains.
  */
 const maxQueuedBytes = 2 ** 19
 /**
