@@ -1,5 +1,5 @@
 /**
- * Collects the names whose certificates an operator has revoked, and passes them to the transport, which
+ * Collects the certificate names that an operator has revoked, and passes them to the transport, which
  * refuses their connections. The names are replicated with the membership, and a revocation is permanent.
  */
 
