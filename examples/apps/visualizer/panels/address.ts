@@ -72,6 +72,13 @@ export class Address {
     else this.#write(this.#hash, current)
   }
 
+  /** Saves the position at once, regardless of the interval. */
+  flush(): void {
+    const source = this.#saved?.source
+    if (source?.kind === 'simulated' && !source.recording.checkRecovery)
+      this.#write(this.#hash, this.#current())
+  }
+
   #current(): Saved {
     const { source, position } = this.#app
     const actionCount = source.kind === 'live' ? 0 : source.recording.script.length

@@ -13,7 +13,7 @@ import { isSameRun, type OwnRun } from '../session/own-run.ts'
 import { lookaheadStep, type SimSource } from '../source/simulated.ts'
 import { Address } from './address.ts'
 import { byId, h } from './dom.ts'
-import { hideNotice, showNotice } from './notice.ts'
+import { addNotice, hideNotice, showNotice } from './notice.ts'
 import { formatTime } from './timeline.ts'
 
 /** A run that another has replaced, and the time at which Undo shows it. */
@@ -35,6 +35,11 @@ export class FreePlay implements Panel {
     this.#ownRun = ownRun
     this.#address = new Address(app, () => this.#onRunTooLong())
     app.onAction = (before, t) => this.#onAction(before, t)
+    // The position may have changed since it was saved. `pagehide` is too late to change the history entry.
+    addEventListener('beforeunload', () => {
+      this.draw()
+      this.#address.flush()
+    })
     this.#visit.append(
       h('span', {}, 'You are visiting', h('span', {}, ' this run. Your own run stays in Free play.')),
       h('button', { class: 'plain', onclick: () => this.#keep() }, 'Keep as my run'),
@@ -126,7 +131,14 @@ export class FreePlay implements Panel {
   #save(): void {
     this.#visitIfOutdated()
     const { source, position } = this.#app
-    if (this.#mode === 'own' && source.kind === 'simulated') this.#ownRun.save(source.recording, position)
+    if (this.#mode !== 'own' || source.kind === 'live') return
+
+    const wasUnsaved = this.#ownRun.isUnsaved
+    this.#ownRun.save(source.recording, position)
+    if (this.#ownRun.isUnsaved && !wasUnsaved)
+      addNotice(
+        'Your run is not being saved: browser storage is full or blocked. To keep it, use Share this run.',
+      )
   }
 
   #visitIfOutdated(): void {

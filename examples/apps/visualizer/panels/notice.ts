@@ -22,6 +22,13 @@ export function showNotice(text: string, action: HTMLElement | null = null): voi
   box.hidden = false
 }
 
+/** Shows a notice, or extends the visible one, so that its button stays. */
+export function addNotice(text: string): void {
+  const box = byId('notice')
+  if (box.hidden) showNotice(text)
+  else box.firstElementChild?.append(` ${text}`)
+}
+
 export function hideNotice(): void {
   byId('notice').hidden = true
 }

@@ -29,6 +29,11 @@ export class OwnRun {
     return readStorage(runKey) !== this.#knownText
   }
 
+  /** Whether the browser has refused to store the latest version of the run. */
+  get isUnsaved(): boolean {
+    return this.#unstored.has(runKey)
+  }
+
   /** Returns the stored run, or a new one if there is none or it is unreadable. */
   load(): StoredRun {
     if (this.isOutdated) this.#unstored.clear()

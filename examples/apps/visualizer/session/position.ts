@@ -6,6 +6,9 @@ export interface Position {
   readonly endTime: number
 }
 
+/** One day, in microseconds. That is far more than the page can replay while it loads. */
+const maxTime = 86_400_000_000
+
 /** Returns the position in a stored value, or `null` if it has none. */
 export function toPosition(value: unknown): Position | null {
   // The history entries of earlier releases have no end.
@@ -14,5 +17,5 @@ export function toPosition(value: unknown): Position | null {
 }
 
 function isTime(value: unknown): value is number {
-  return typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER
+  return typeof value === 'number' && value >= 0 && value <= maxTime
 }

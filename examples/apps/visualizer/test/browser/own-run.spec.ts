@@ -123,7 +123,33 @@ describe('the run stays as it is', () => {
     await page.evaluate(`void (Storage.prototype.setItem = () => { throw new Error('disabled') })`)
     onTestFinished(async () => void (await page.reload()))
     await submit('own=2')
-    await expectStored(['own=1', 'own=2'])
+    expect(await readNotice()).toMatch(/not being saved.*Share this run/)
+    await click('Dismiss')
+    await submit('own=3')
+    expect(await page.locator('#notice').isVisible()).toBe(false)
+    await expectStored(['own=1', 'own=2', 'own=3'])
+  })
+
+  test('after Reset and Undo, even if the browser refuses to store the Reset', async () => {
+    await page.evaluate(`void (Storage.prototype.setItem = () => { throw new Error('full') })`)
+    onTestFinished(async () => void (await page.reload()))
+    await click('Reset')
+    expect(await readNotice()).toMatch(/^Reset has discarded the run.*not being saved/)
+    await click('Undo')
+    await expectRun('own', ['own=1'])
+  })
+
+  test('and opens at the selected event, even if a reload comes before the next frame', async () => {
+    await page.getByRole('tab', { name: 'Events' }).click()
+    await page.evaluate('visualizer.player.isPlaying = true')
+    await page.waitForFunction('history.state.isPlaying')
+    await page.evaluate(`new Promise((stopped) => { globalThis.requestAnimationFrame = () => stopped() })`)
+    await page.locator('.event', { hasText: 'own=1' }).last().dispatchEvent('click')
+    const position = await page.evaluate('visualizer.position')
+    await page.reload()
+    await expect.poll(() => page.evaluate('visualizer.position')).toEqual(position)
+    await advance(page, 300)
+    await expectRun('own', ['own=1'])
   })
 })
 
@@ -201,13 +227,17 @@ describe('the run belongs to the browser', () => {
     await expectStored(['new=1'])
   })
 
-  test('and opens even if its position is unreadable', async () => {
-    await navigate(page, '#lesson=election')
-    await page.evaluate(() => localStorage.setItem('quorate-own-position', '{"t":"soon"}'))
-    await navigate(page, '#play')
-    await advance(page, 1000)
-    await expectRun('own', ['own=1'])
-  })
+  test.each(['{"t":"soon"}', '{"t":1e12,"isPlaying":true,"endTime":1e12}'])(
+    'and opens even if its position is the unreadable %s',
+    async (text) => {
+      await navigate(page, '#lesson=election')
+      await page.evaluate((position) => localStorage.setItem('quorate-own-position', position), text)
+      await navigate(page, '#play')
+      expect(await page.evaluate('visualizer.position.endTime')).toBeLessThan(10_000_000)
+      await advance(page, 1000)
+      await expectRun('own', ['own=1'])
+    },
+  )
 })
 
 test('Reset returns to the start of an experiment, even after a reload', async () => {
