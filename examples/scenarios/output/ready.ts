@@ -10,7 +10,8 @@ import { type Colorize, textOutput, type Write } from './text.ts'
 
 const legend = [
   'Each block is one Ready: the call that caused it, and the steps of drainReady that had work',
-  '(examples/scenarios/node.ts). Each numbered paragraph summarizes the blocks above it.',
+  '(examples/scenarios/node.ts). A call without work, such as a surplus vote, shows no block.',
+  'The numbered paragraphs narrate the run so far, not only the blocks directly above them.',
 ]
 
 const indent = '    '

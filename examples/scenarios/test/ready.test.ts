@@ -52,7 +52,7 @@ describe.each(['basic', 'lagging-follower', 'drop-leader'])('%s --ready', (name)
     const folded = /^ {4}Not shown: \d+ Readys? with only heartbeats.*\n/gm
     expect(lines.join('\n')).toMatch(folded)
     const rest = lines.join('\n').replaceAll(blockPattern, '').replaceAll(folded, '').split('\n')
-    const legendLines = 3
+    const legendLines = 4
     expect(rest.toSpliced(3, legendLines)).toEqual(await run(name))
   })
 })
@@ -66,6 +66,13 @@ test('basic --ready follows a write from propose to apply on every node, in abou
   expect(nodesWith(/2 store +entry 3 .*\n +3 send after write +MsgAppResp \(match index 3\)/)).toEqual([1, 3])
   expect(nodesWith(/4 apply +entry 3 \(put greeting=hello\)/)).toEqual([2, 1, 3])
   expect(lines.length).toBeLessThanOrEqual(110)
+})
+
+test('basic --ready explains why only one of the two granted votes has a block', async () => {
+  const text = (await run('basic', '--ready')).join('\n')
+  expect(text.match(/MsgVoteResp \(granted/g)).toHaveLength(2)
+  expect(text.match(/after step\(MsgVoteResp/g)).toHaveLength(1)
+  expect(text).toMatch(/A call without work.* shows no block/)
 })
 
 test.each([
