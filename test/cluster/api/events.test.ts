@@ -130,6 +130,8 @@ clusterTest('a listener that throws or rejects is logged, and affects nothing el
 clusterTest('a listener may call the node', async (cluster) => {
   const node = await cluster.start(1)
   await new Promise((resolve) => node.once('leaderElected', () => resolve(node.propose('a'))))
+  // A new leader also appends entries of its own. They precede `b`, so the next event is that of `c`.
+  await node.propose('b')
   node.once('applied', () => void node.stop({ timeoutMs: 0 }))
-  await Promise.all([node.propose('b'), node.stopped])
+  await Promise.all([node.propose('c'), node.stopped])
 })
