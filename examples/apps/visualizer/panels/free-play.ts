@@ -111,7 +111,8 @@ export class FreePlay implements Panel {
         { recording, endTime: position?.endTime ?? 0 },
         'This run has replaced your earlier one',
       )
-    this.#save()
+    // An earlier warning was about the run that this one replaces.
+    this.#save({ hasWarned: false })
     this.#app.redraw()
   }
 
@@ -128,14 +129,14 @@ export class FreePlay implements Panel {
     this.#save()
   }
 
-  #save(): void {
+  /** Stores the user's own run. If the browser refuses, a notice says so once. */
+  #save({ hasWarned }: { hasWarned: boolean } = { hasWarned: this.#ownRun.isUnsaved }): void {
     this.#visitIfOutdated()
     const { source, position } = this.#app
     if (this.#mode !== 'own' || source.kind === 'live') return
 
-    const wasUnsaved = this.#ownRun.isUnsaved
     this.#ownRun.save(source.recording, position)
-    if (this.#ownRun.isUnsaved && !wasUnsaved)
+    if (this.#ownRun.isUnsaved && !hasWarned)
       addNotice(
         'Your run is not being saved: browser storage is full or blocked. To keep it, use Share this run.',
       )

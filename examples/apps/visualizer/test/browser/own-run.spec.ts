@@ -268,6 +268,15 @@ test('a visit becomes the run when the user keeps it, and Undo restores the earl
   await expectStored(['kept=1'])
 })
 
+test('keeping a visit warns again if the browser still refuses to store the run', async () => {
+  await page.evaluate(`void (Storage.prototype.setItem = () => { throw new Error('full') })`)
+  onTestFinished(async () => void (await page.reload()))
+  await submit('own=2')
+  await navigate(page, theirLink)
+  await click('Keep as my run')
+  expect(await readNotice()).toMatch(/^This run has replaced your earlier one.*not being saved/)
+})
+
 describe('an action in the past', () => {
   async function switchRuleAtElection(): Promise<void> {
     await page.getByRole('tab', { name: 'Events' }).click()
