@@ -214,13 +214,15 @@ export class LevelStorage implements AsyncStorage {
   #queueCompaction(): void {
     if (this.#isCompactionQueued) return
     this.#isCompactionQueued = true
-    lastCompaction = lastCompaction.then(async () => {
-      this.#isCompactionQueued = false
-      // A compaction may be skipped or fail: no data depends on it, and the next one covers the same keys.
-      if (this.#isClosing) return
-      this.#compaction = this.#database.compactRange(keyOf(0), keyOf(this.#stored.first)).catch(() => {})
-      await this.#compaction
-    })
+    lastCompaction = lastCompaction.then(() => this.#runCompaction())
+  }
+
+  /** A compaction may be skipped or fail: no data depends on it, and the next one covers the same keys. */
+  async #runCompaction(): Promise<void> {
+    this.#isCompactionQueued = false
+    if (this.#isClosing) return
+    this.#compaction = this.#database.compactRange(keyOf(0), keyOf(this.#stored.first)).catch(() => {})
+    await this.#compaction
   }
 
   /** Overwrites the count in place. It lies within one sector, so a power loss cannot tear it. */
