@@ -65,7 +65,7 @@ export function assess(
   const version = dataVersion(store)
   const aheadProblem = `its data has had the migration to version ${version}, which this release lacks`
   // An edit (see `Cause`) is no problem while a pending migration may still adapt the data to it.
-  // `leavesEdit` records that the migration was tried, and has not done so.
+  // `leavesEdit` records that the migration was tried, and did not adapt the data.
   const mayMigrate = version < machine.version && failureOf(store)?.leavesEdit !== true
   const mismatch = incompatibility([
     ['ahead', version > machine.version ? aheadProblem : undefined],

@@ -86,7 +86,7 @@ export function directoryStore(
 
 async function openLog(options: WalOptions, log: Log): Promise<WalStorage> {
   const onWarning = (err: Error): void => void log('warn', err.message, { err })
-  const storage = await openStorage({ ...options, onWarning })
+  const storage = await openStorage({ ...options, onWarning, outlivesDirectory: true })
   if (storage.torn !== null)
     log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
   return storage
