@@ -47,7 +47,7 @@ export interface NodeFacts {
   readonly lastWriteAt: number
   /** The running voters that this member ignores, because their data was rolled back. */
   readonly rolledBack: readonly string[]
-  /** The running members whose data directory was deleted or moved. */
+  /** The running members whose data directory was deleted or moved, or replaced by a copy. */
   readonly withoutDirectory: readonly string[]
   /** Whether commands are refused, in this member's view, because too many voters lost their directories. */
   readonly refusesCommands: boolean
@@ -80,7 +80,7 @@ export interface EmbeddedNode {
    * members must know, because the same fault may keep the `quorate-raft` command from reaching this node.
    */
   reportFailingLinks(failingPeers: () => readonly NodeId[]): void
-  /** Tells the cluster whether this node's data directory has been deleted or moved. */
+  /** Tells the cluster whether this node's data directory has been deleted, moved or replaced by a copy. */
   reportDirectory(isLost: boolean): void
   /**
    * Stores the cluster's name in the metadata, but only once the node knows a leader, so that a mistyped name

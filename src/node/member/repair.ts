@@ -98,7 +98,7 @@ export class MemberDirectory {
     return this.#rejoin(startNode, interruptedJoin, null)
   }
 
-  /** Returns whether the directory of the open log has been deleted or moved. */
+  /** Returns whether the directory of the open log has been deleted or moved, or replaced by a copy. */
   hasLostDirectory(): boolean {
     return this.#storage?.hasLostDirectory() ?? false
   }

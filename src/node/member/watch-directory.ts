@@ -1,7 +1,7 @@
 /**
- * Reports a data directory that is deleted or moved while its member runs. Writes to the open files still
- * succeed, so the loss would otherwise show only at the next rotation or restart. The member is not stopped,
- * because its memory may hold the last copy of the data.
+ * Reports a data directory that is deleted or moved, or replaced by a copy, while its member runs. Writes to
+ * the open files still succeed, so the loss would otherwise show only at the next restart. The member is not
+ * stopped, because its memory may hold the last copy of the data.
  */
 
 import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
@@ -12,7 +12,7 @@ const intervalMs = 2000
 export function watchDirectory(node: EmbeddedNode, path: string, isLost: () => boolean): void {
   if (node.lifecycle.hasStopped()) return
   const { clock, log } = node.config
-  const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate-raft status\` for advice`
+  const message = `the directory ${path} or its lock file was deleted or moved, or replaced by a copy, so a restart may lose this node's data; run \`quorate-raft status\` for advice`
   const check = (): void => {
     const hasLostDirectory = isLost()
     node.reportDirectory(hasLostDirectory)
