@@ -1,7 +1,8 @@
 /** Follows the steps that `quorate-raft recover` and `quorate-raft restore` print, on real sockets. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { lstatSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { restoreBackup, saveBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member } from '../node/nodes.ts'
@@ -59,6 +60,37 @@ test.each([
   expect((await quorate('recover', member.directory, '--yes')).code).toBe(1)
   expect(await quorate('inspect', member.directory)).toEqual(inspected)
 })
+
+test.each(['raft', 'raft/snapshots'])(
+  'restore replaces an empty log behind the link %s, and keeps the link and other files',
+  async (path) => {
+    const old = await (await Member.create('a')).open()
+    await old.propose(7)
+    const member = await Member.create('a')
+    const [link, disk] = [join(member.directory, path), temporaryDirectory()]
+    mkdirSync(dirname(link), { recursive: true })
+    symlinkSync(disk, link, 'junction')
+    const failedRestore = restoreBackup({ name: 'misspelled', directory: member.directory, backup: [] })
+    await expect(failedRestore).rejects.toThrow('it is empty')
+    const file = join(disk, 'app.backup')
+    await saveBackup(old, file)
+    const restore = () => quorate('restore', file, member.directory, '--name', 'a', '--yes')
+
+    // A new log refuses a directory with such files, because they could be the rest of a damaged log.
+    const strays = ['app.duckdb.wal', 'app.snapshot'].map((name) => join(disk, name))
+    for (const stray of strays) writeFileSync(stray, 'of another program')
+    expect((await restore()).error).toMatch(/Found app\..*, but MANIFEST is missing/)
+    for (const stray of strays) {
+      expect(readFileSync(stray, 'utf8')).toBe('of another program')
+      rmSync(stray)
+    }
+
+    expect(await restore()).toMatchObject({ code: 0 })
+    expect(lstatSync(link).isSymbolicLink()).toBe(true)
+    expect(readdirSync(disk)).toContain('app.backup')
+    expect(await (await member.open()).read(null)).toBe(7)
+  },
+)
 
 test('the offline commands say when to delete a lock that they cannot check', async () => {
   const member = await Member.create('a')
