@@ -82,7 +82,7 @@ test('the status names a failed job until it succeeds, and the member stays read
     'status',
     'DEGRADED',
     'The job invoices has failed: invalid recipient',
-    "Correct the cause, which the members' logs show.",
+    'Correct the cause, which is in the log of the member or client that ran the job.',
     'The next successful run clears this report; `quorate-raft job trigger invoices` starts one.',
     'Only if you have deleted the job from the code of all members and clients, run `quorate-raft job remove invoices`, which drops its due slots.',
   )

@@ -1,9 +1,11 @@
-import { renameSync } from 'node:fs'
+import { renameSync, rmSync } from 'node:fs'
 import { MemNetwork, MemStorage, MemTransport, seededRandom } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
+import { restoreBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
 import { watchDirectory } from '../../../src/node/member/watch-directory.ts'
 import { VirtualTime } from '../../../tools/sim/common/env/virtual-clock.ts'
+import { DiskMachine } from '../../support/disk-machine.ts'
 import { ListMachine, type TestNode } from '../../support/node-cluster.ts'
 import { Member } from '../nodes.ts'
 
@@ -70,4 +72,50 @@ test('a single member from openNode refuses commands once it has noticed the los
 
   await expect(node.propose(1)).rejects.toMatchObject(refusal)
   expect(await node.read(null)).toBe(1)
+})
+
+async function deleteDirectory(member: Member): Promise<void> {
+  rmSync(member.directory, { recursive: true })
+  await expect.poll(() => member.logs.error.join(), { timeout: 30_000 }).toContain('deleted or moved')
+}
+
+test('a member without its directory fills its segment, and its backups have every write', async () => {
+  const member = await Member.create('a')
+  const node = await member.open({ stateMachine: new ListMachine() as never })
+  // Together these exceed a segment and a chunk of a snapshot.
+  const items = Array.from({ length: 30 }, (_, i) => `${i % 10}`.repeat(100_000))
+  await node.propose('first' as never)
+  const deleted = deleteDirectory(member)
+  const outcomes = await Promise.allSettled(items.map((item) => node.propose(item as never)))
+  await deleted
+  const acknowledged = items.filter((_, i) => outcomes[i]?.status === 'fulfilled')
+  expect(member.logs.warn.join()).toContain('Lost the directory lock')
+
+  // An abandoned backup must not take the copy of another with it.
+  const [abandoned, ...backups] = [node.backup(), node.backup(), node.backup()]
+  const restoring = backups.map(async (backup) => {
+    const { name, directory } = await Member.create('a')
+    await restoreBackup({ name, directory, backup })
+    return directory
+  })
+  for await (const _ of abandoned) break
+  for (const directory of await Promise.all(restoring)) {
+    const restored = await (
+      await Member.create('a')
+    ).open({ directory, stateMachine: new ListMachine() as never })
+    expect(await restored.read(null)).toEqual(['first', ...acknowledged])
+  }
+})
+
+test('a member with on-disk state outlives a compaction without its directory, but takes no backup', async () => {
+  const member = await Member.create('a')
+  const stateMachine = new DiskMachine({ synced: { items: [], records: new Map() } })
+  const node = await member.open({ stateMachine: stateMachine as never, snapshots: { trailingEntries: 0 } })
+  for (let i = 0; i < 10; i++) await node.propose('x'.repeat(30_000) as never)
+  await deleteDirectory(member)
+
+  await node.snapshot()
+  await expect.poll(() => member.logs.warn.join(), { timeout: 30_000 }).toContain('Lost the directory lock')
+  await expect(Array.fromAsync(node.backup())).rejects.toMatchObject({ code: 'ERR_WAL_FAILED' })
+  expect(await node.read(null)).toHaveLength(10)
 })
