@@ -8,7 +8,8 @@ import { map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 import { SqliteStorage } from './sqlite-storage.ts'
 
-const { DATA = '.data/custom-storage', MEMBERS, CLUSTER_SECRET } = process.env
+const { MEMBERS, CLUSTER_SECRET } = process.env
+const DATA = process.env['DATA'] || '.data/custom-storage'
 const onOneHost = { a: '127.0.0.1:7100', b: '127.0.0.1:7101', c: '127.0.0.1:7102' }
 const members = MEMBERS === undefined ? onOneHost : (JSON.parse(MEMBERS) as Record<string, string>)
 

@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs'
 import { inspectLog, recoverCluster, restoreBackup } from 'quorate-raft/node'
 import { SqliteStorage } from './sqlite-storage.ts'
 
-const { DATA = '.data/custom-storage' } = process.env
+const DATA = process.env['DATA'] || '.data/custom-storage'
 const [command, name, file] = process.argv.slice(2)
 const usage = 'Usage: node offline.ts inspect NAME | recover NAME | restore NAME FILE'
 if (name === undefined) throw new Error(usage)

@@ -13,7 +13,8 @@ import { openNode } from 'quorate-raft/node'
 import { HttpTransport } from './http-transport.ts'
 
 const [name = 'a'] = process.argv.slice(2)
-const { DATA = '.data/custom-transport', MEMBERS, LISTEN, CLUSTER_SECRET: secret } = process.env
+const { MEMBERS, LISTEN, CLUSTER_SECRET: secret } = process.env
+const DATA = process.env['DATA'] || '.data/custom-transport'
 const onOneHost = { a: '127.0.0.1:8100', b: '127.0.0.1:8101', c: '127.0.0.1:8102' }
 const members: Record<string, string> = MEMBERS === undefined ? onOneHost : (JSON.parse(MEMBERS) as never)
 const address = members[name]

@@ -1,6 +1,6 @@
 /** Follows docs/guide/storage-and-transport.md with real processes. */
 
-import { renameSync, writeFileSync } from 'node:fs'
+import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
@@ -36,7 +36,10 @@ async function setUp() {
   onTestFinished(async () => void (await Promise.all(runs.map((run) => run.kill()))))
   onTestFailed(() => console.error(runs.map(({ output }) => output).join('\n')))
   function node(program: string, args: readonly string[] = [], env: NodeJS.ProcessEnv = {}): TestProcess {
-    const run = new TestProcess([join(root, program), ...args], { env: { DATA: root, MEMBERS, ...env } })
+    const run = new TestProcess([join(root, program), ...args], {
+      cwd: root,
+      env: { DATA: root, MEMBERS, ...env },
+    })
     runs.push(run)
     return run
   }
@@ -55,6 +58,16 @@ test('one command starts a cluster that the status shows, and that keeps its dat
     expect(await quorate('map get flags dark-mode')).toBe('true\n')
     expect(await cluster.kill('SIGTERM')).toBe(0)
   }
+})
+
+test('an empty DATA selects the default folder', async () => {
+  const { root, node } = await setUp()
+  const cluster = node('main.mjs', [], { DATA: '' })
+  await expect.poll(() => cluster.output.match(/has started/g)?.length, pollOptions).toBe(3)
+  expect(await cluster.kill('SIGTERM')).toBe(0)
+  expect(existsSync(join(root, '.data/custom-storage/a'))).toBe(true)
+  const inspection = await node('offline.mjs', ['inspect', 'a'], { DATA: '' }).result()
+  expect(inspection).toMatchObject({ code: 0 })
 })
 
 test('a cluster with TLS keeps every acknowledged write through kills, repairs and a recovery', async () => {

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { bundleProgram } from '../../../test/support/bundle.ts'
 import { runCommand } from '../../../test/support/command.ts'
@@ -44,3 +46,17 @@ test.each(['leader', 'follower'])(
     expect(await quorate('map get counters hits')).toBe(`${statuses.length - writers.length}\n`)
   },
 )
+
+test('an empty DATA selects the default folder', async () => {
+  const [address, LISTEN] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+  const env = {
+    DATA: '',
+    MEMBERS: JSON.stringify({ a: address }),
+    LISTEN,
+    CLUSTER_SECRET: 'the secret of this test cluster',
+  }
+  const cwd = temporaryDirectory()
+  const member = new TestProcess([program, 'a'], { cwd, env })
+  onTestFinished(async () => void (await member.kill()))
+  await expect.poll(() => existsSync(join(cwd, '.data/custom-transport/a/raft')), pollOptions).toBe(true)
+})
