@@ -137,5 +137,7 @@ function replaceItems(container: object, convert: (item: unknown) => unknown): o
 /** `Uint8Array.fromBase64` is slower on Node.js for the short arrays that are written in base64. */
 function fromBase64(base64: string): Uint8Array {
   const text = atob(base64)
-  return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i))
+  const bytes = new Uint8Array(text.length)
+  for (let i = 0; i < bytes.length; i++) bytes[i] = text.charCodeAt(i)
+  return bytes
 }
