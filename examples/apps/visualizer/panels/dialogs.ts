@@ -104,7 +104,12 @@ export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElem
     if (isLink || (target === element && isOnBackdrop)) element.close()
   })
   element.addEventListener('close', () => element.remove())
+  showDialog(element)
+  return element
+}
+
+/** Shows a new dialog, or one that has been closed. */
+export function showDialog(element: HTMLDialogElement): void {
   document.body.append(element)
   element.showModal()
-  return element
 }

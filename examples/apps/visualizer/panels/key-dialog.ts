@@ -1,13 +1,13 @@
 /** The dialog that shows one key of a live store in full, and changes or deletes it. */
 
 import type { ExpectedVersion, VersionedValue } from '../source/live-api.ts'
-import type { LiveSource } from '../source/live.ts'
+import type { LiveSource, WriteFailure } from '../source/live.ts'
 import { nodeName } from '../trace/names.ts'
 import { decodeText, formatBytes, formatCount, formatKey, shorten } from '../trace/text.ts'
-import { dialog } from './dialogs.ts'
+import { dialog, showDialog } from './dialogs.ts'
 import { h, setText } from './dom.ts'
-import { showNotice } from './notice.ts'
-import { askBeforeDiscarding } from './unsaved.ts'
+import { showLastingNotice, showNotice } from './notice.ts'
+import { askBeforeClosing, askBeforeLeaving } from './unsaved.ts'
 
 type State = 'idle' | 'confirming' | 'saving' | 'deleting' | 'stored'
 
@@ -60,6 +60,10 @@ export class KeyDialog {
   #isPending = false
   /** Whether the outcome of an earlier write is unknown, and the key has not been seen to change since. */
   #mayTakeEffect = false
+  /** A pending write and a rejected text outlast the open dialog, and so does the question about leaving. */
+  readonly #stopGuarding: () => void
+  /** Removes the notice that opens the dialog again. */
+  #removeOffer: () => void = () => {}
 
   constructor(source: LiveSource, key: string) {
     this.#source = source
@@ -75,9 +79,12 @@ export class KeyDialog {
       h('footer', {}, this.#remove, this.#save, this.#cancel, this.#confirm),
     )
     this.#element.id = 'key'
-    askBeforeDiscarding(this.#element, this.#field, () => this.#closingQuestion())
+    const discard = (): void => this.#discard()
+    askBeforeClosing(this.#element, this.#field, { question: () => this.#closingQuestion(), discard })
+    this.#stopGuarding = askBeforeLeaving({ question: () => this.#leavingQuestion(), discard })
     this.#element.addEventListener('close', () => {
-      if (this.#isPending) this.#notify('The write was sent, and may still take effect')
+      if (this.#isPending) showNotice(this.#noticeText('The write was sent, and may still take effect'))
+      else this.#stopGuarding()
     })
     this.#show('idle')
   }
@@ -105,6 +112,20 @@ export class KeyDialog {
     return this.#mayTakeEffect
       ? 'The write was sent, and may still take effect. Close without keeping your text?'
       : 'Discard your changes to this value?'
+  }
+
+  /** Unlike closing, leaving also loses the outcome of a write, and the text if that write is rejected. */
+  #leavingQuestion(): string | null {
+    if (this.#isPending) return 'The write was sent, and may still take effect. Leave without waiting for it?'
+    if (this.#element.open || !this.#isEdited) return this.#closingQuestion()
+    return `Discard your changes to the key ${this.#shortKey}?`
+  }
+
+  #discard(): void {
+    this.#isEdited = false
+    this.#stopGuarding()
+    this.#removeOffer()
+    this.#element.close()
   }
 
   #edit(): void {
@@ -147,23 +168,51 @@ export class KeyDialog {
         return this.#element.open ? this.#showStored(current) : this.#finish(success)
       this.#showCurrent(current, this.#loaded.isEditable)
     }
-    if (!this.#element.open) return this.#finish(failure.text)
 
     this.#show('idle')
     setText(this.#problem, failure.text)
-    this.#field.focus()
+    // A dialog stays connected until its `close` event, which asks about the text.
+    if (this.#element.isConnected) this.#field.focus()
+    else this.#reportAfterClosing(failure)
+  }
+
+  #reportAfterClosing({ text, isConflict, mayTakeEffect }: WriteFailure): void {
+    if (mayTakeEffect) return this.#finish('The write may still take effect. Open the key to see its value.')
+    if (!this.#isEdited) return this.#finish(text)
+
+    const reopen = button('Open again', '', () => {
+      this.#removeOffer()
+      showDialog(this.#element)
+      this.#field.focus()
+      if (isConflict) void this.#reloadCurrent()
+    })
+    this.#removeOffer = showLastingNotice(this.#noticeText(text), reopen, () => this.#discard())
+  }
+
+  /** After an outage, a rejection can arrive before the page can ask the new leader for its value. */
+  async #reloadCurrent(): Promise<void> {
+    const loaded = this.#loaded
+    if (loaded === null || !this.#currentField.hidden) return
+    const current = await this.#source.read('leader', this.#key)
+    // The user may have started another write in the meantime.
+    if (this.#isPending || this.#loaded !== loaded || typeof current === 'string') return
+    this.#showCurrent(current, loaded.isEditable)
+    this.#show('idle')
   }
 
   /** Closes the dialog. If the user has already closed it, reports the outcome in a notice. */
   #finish(outcome: string): void {
-    this.#isEdited = false
     this.#isPending = false
-    if (this.#element.open) this.#element.close()
-    else this.#notify(outcome)
+    if (!this.#element.open) showNotice(this.#noticeText(outcome))
+    this.#discard()
   }
 
-  #notify(text: string): void {
-    showNotice(`Key ${shorten(formatKey(this.#key), maxKeyWidth)}: ${text}`)
+  #noticeText(text: string): string {
+    return `Key ${this.#shortKey}: ${text}`
+  }
+
+  get #shortKey(): string {
+    return shorten(formatKey(this.#key), maxKeyWidth)
   }
 
   /** Shows that the leader has the user's text. */

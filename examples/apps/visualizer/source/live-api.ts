@@ -100,6 +100,8 @@ export class LiveApi {
           isConflict: true,
         }
       const { error, applied } = (await response.json()) as { error: string; applied?: string }
+      // The library's message for this case names calls that the user has not made.
+      if (applied === 'unknown') return { status: 'unknown', reason: 'The cluster has not confirmed it' }
       return { status: response.status < 500 || applied === 'no' ? 'lost' : 'unknown', reason: error }
     } catch {
       return { status: 'unknown', reason: 'The node did not respond' }

@@ -302,12 +302,13 @@ test.each([
 })
 
 test.each([
-  [413, {}, 'lost'],
-  [503, { applied: 'no' }, 'lost'],
-  [504, { applied: 'unknown' }, 'unknown'],
-])('reports the reason of a write that gets %i', async (code, details, status) => {
+  [413, {}, 'lost', 'the reason'],
+  [503, { applied: 'no' }, 'lost', 'the reason'],
+  [500, {}, 'unknown', 'the reason'],
+  [504, { applied: 'unknown' }, 'unknown', 'The cluster has not confirmed it'],
+])('reports the reason of a write that gets %i', async (code, details, status, reason) => {
   const response = Response.json({ error: 'the reason', ...details }, { status: code })
   const fetch = vi.spyOn(globalThis, 'fetch').mockResolvedValue(response)
   onTestFinished(() => fetch.mockRestore())
-  expect(await new LiveApi('node').write('x', '1')).toEqual({ status, reason: 'the reason' })
+  expect(await new LiveApi('node').write('x', '1')).toEqual({ status, reason })
 })

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { Page } from 'playwright-core'
+import type { Page, Route } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { Rng } from '../../../../../tools/sim/common/env/rng.ts'
@@ -249,7 +249,9 @@ async function interruptWrite(page: Page, port: number): Promise<void> {
   await button(page, 'Save').click()
   await expect.poll(async () => (await readLogs(page)).join(), pollOptions).toContain('x=4')
   await leader.faults({ failed: true })
-  await textOf(page, '#key [role="alert"]').toContain('The write may still take effect')
+  await textOf(page, '#key [role="alert"]').toBe(
+    'The write may still take effect: The cluster has not confirmed it',
+  )
   await answer(page, 'accept', () => button(page, 'Close').click())
 
   await leader.faults({ failed: false })
@@ -467,11 +469,15 @@ describe('with one node', () => {
   }
 
   /** Holds the page's writes back until the returned function is called. */
-  async function holdWrites(page: Page): Promise<() => void> {
+  async function holdWrites(page: Page, handle = (route: Route) => route.continue()): Promise<() => void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    await page.route('**/kv/*', (route) => promise.then(() => route.continue()))
+    await page.route('**/kv/*', (route) => promise.then(() => handle(route)))
     return resolve
   }
+
+  /** Returns whether the browser would ask before it leaves the page. */
+  const wouldAsk = (page: Page): Promise<boolean> =>
+    page.evaluate(() => !dispatchEvent(new Event('beforeunload', { cancelable: true })))
 
   test('shows a pending write, and takes no further action until it ends', async () => {
     await put('slow', 'old')
@@ -502,6 +508,84 @@ describe('with one node', () => {
     release()
     await textOf(page, '#notice span').toBe('Key sent: Saved')
     expect([await get('sent'), questions]).toEqual(['new', []])
+  })
+
+  test('asks before the page is left during a write, even after the dialog has closed', async () => {
+    await put('leaving', 'old')
+    const page = await openLive(cluster.endpoints)
+    const address = page.url()
+    const release = await holdWrites(page)
+    await edit(page, 'leaving', 'new')
+    await button(page, 'Save').click()
+    const questions: string[] = []
+    page.on('dialog', (question) => questions.push(question.type()))
+
+    await textOf(page, '#key [role="status"]').toBe('Saving…')
+    expect(await wouldAsk(page)).toBe(true)
+    await answer(page, 'dismiss', () => page.evaluate('location.reload()'))
+    await button(page, 'Close').click()
+    await answer(page, 'dismiss', () => page.evaluate('location.reload()'))
+    await answer(page, 'dismiss', () => page.evaluate('location.hash = "#play"'))
+    expect(await page.evaluate('location.href')).toBe(address)
+
+    release()
+    await textOf(page, '#notice span').toBe('Key leaving: Saved')
+    await page.reload()
+    expect(questions).toEqual(['beforeunload', 'beforeunload', 'confirm'])
+  })
+
+  test('keeps each text that is rejected after its dialog has closed, until the user decides', async () => {
+    const keys = ['first', 'second']
+    for (const key of keys) await put(key, 'old')
+    const page = await openLive(cluster.endpoints)
+    const release = await holdWrites(page)
+    for (const key of keys) {
+      await edit(page, key, `<b>my ${key}</b>`)
+      await put(key, 'theirs')
+      await button(page, 'Save').click()
+      await button(page, 'Close').click()
+    }
+    // As after an outage, the store's value is not available when the rejections arrive.
+    await page.route(/consistency=local/, (route) => route.abort())
+    release()
+    await expect.poll(() => button(page, 'Open again').count(), pollOptions).toBe(2)
+    await page.unrouteAll()
+    expect(await wouldAsk(page)).toBe(true)
+    expect(await violations(page, '#notice')).toEqual([])
+
+    await page.locator('#notice > div', { hasText: 'Key first: Rejected' }).getByText('Open again').click()
+    const current = page.getByRole('textbox', { name: 'Now in the store' })
+    expect([await valueField(page).inputValue(), await current.inputValue()]).toEqual([
+      '<b>my first</b>',
+      'theirs',
+    ])
+    await answer(page, 'dismiss', () => button(page, 'Close').click())
+    await button(page, 'Overwrite').click()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+
+    await textOf(page, '#notice span').toContain('Key second: Rejected')
+    await button(page, 'Dismiss').click()
+    expect([await page.locator('#notice').isVisible(), await wouldAsk(page)]).toEqual([false, false])
+    expect([await get('first'), await get('second')]).toEqual(['<b>my first</b>', 'theirs'])
+  })
+
+  test('says what to do if a write ends without an outcome after the dialog has closed', async () => {
+    await put('unknown', 'old')
+    const page = await openLive(cluster.endpoints)
+    const release = await holdWrites(page, (route) => route.abort())
+    await edit(page, 'unknown', 'new')
+    await button(page, 'Save').click()
+    await button(page, 'Close').click()
+    await textOf(page, '#notice span').toContain('The write was sent')
+    release()
+
+    await textOf(page, '#notice span').toBe(
+      'Key unknown: The write may still take effect. Open the key to see its value.',
+    )
+    expect(await page.locator('#notice button').allTextContents()).toEqual(['Dismiss'])
+    expect(await wouldAsk(page)).toBe(false)
+    await button(page, 'unknown').click()
+    await expect.poll(() => valueField(page).inputValue(), pollOptions).toBe('old')
   })
 
   test('neither overwrites nor deletes a key that has changed since it was opened', async () => {
