@@ -13,6 +13,7 @@ import { isSameRun, type OwnRun } from '../session/own-run.ts'
 import { lookaheadStep, type SimSource } from '../source/simulated.ts'
 import { Address } from './address.ts'
 import { byId, h } from './dom.ts'
+import { moveFocusOutOf } from './focus.ts'
 import { addNotice, hideNotice, showNotice } from './notice.ts'
 import { formatTime } from './timeline.ts'
 
@@ -61,7 +62,8 @@ export class FreePlay implements Panel {
     }
 
     const { recording, position } = this.#ownRun.load()
-    this.#mode = isSameRun(source.recording, recording) ? 'own' : 'visit'
+    // An experiment can start with the same recording as the stored run, such as one without actions.
+    this.#mode = currentExperiment() === null && isSameRun(source.recording, recording) ? 'own' : 'visit'
     // A bookmark of the stored run does not tell how far it has been played.
     if (this.#mode === 'own') source.advance(position?.endTime ?? 0)
     this.#address.follow()
@@ -79,6 +81,7 @@ export class FreePlay implements Panel {
 
   draw(): void {
     this.#visitIfOutdated()
+    if (this.#mode !== 'visit') moveFocusOutOf(this.#visit)
     this.#visit.hidden = this.#mode !== 'visit'
     if (this.#mode === 'own') this.#ownRun.savePosition(this.#app.position)
     this.#address.draw()

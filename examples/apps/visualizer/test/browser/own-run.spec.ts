@@ -253,6 +253,61 @@ test('Reset returns to the start of an experiment, even after a reload', async (
   await expectStored(['own=1'])
 })
 
+describe('an experiment that equals the run of a new browser', () => {
+  const readStorage = (): Promise<unknown> => page.evaluate('({ ...localStorage })')
+  const countActions = (): Promise<unknown> => page.evaluate('visualizer.source.recording.script.length')
+  beforeEach(async () => {
+    await navigate(page, '#lesson=election&step=6')
+    await page.evaluate('localStorage.clear()')
+    await click('Experiment')
+    await expectRun('visit', [])
+  })
+
+  test('is a visit, even after a reload, and leaves Free play untouched', async () => {
+    await page.reload()
+    await expectRun('visit', [])
+    for (const node of [1, 2, 3]) {
+      await page.locator(`.node[data-node="${node}"]`).click()
+      await page.locator('#side h2', { hasText: `n${node}` }).waitFor()
+      await click('Crash')
+    }
+    expect([await countActions(), await readStorage()]).toEqual([3, {}])
+    await expectInFreePlay([])
+    expect(await countActions()).toBe(0)
+  })
+
+  test('becomes the run when the user keeps it, and stays so after a reload', async () => {
+    await click('Keep as my run')
+    await advance(page, 1000)
+    await submit('kept=1')
+    await page.reload()
+    await expectRun('own', ['kept=1'])
+    await expectStored(['kept=1'])
+  })
+})
+
+test('the focus moves to Play when a button that was pressed with the keyboard disappears', async () => {
+  const pressWithKeyboard = async (name: string): Promise<void> => {
+    // Another key ends the series, or Enter would count as a repeated press.
+    await page.keyboard.press('Shift')
+    await page.getByRole('button', { name, exact: true }).press('Enter')
+  }
+  const focused = () => expect.poll(() => page.evaluate('document.activeElement.id'))
+
+  await pressWithKeyboard('Reset')
+  await readNotice()
+  await focused().toBe('reset')
+  await pressWithKeyboard('Undo')
+  await expectRun('own', ['own=1'])
+  await focused().toBe('play')
+
+  await navigate(page, theirLink)
+  for (const name of ['Keep as my run', 'Dismiss']) {
+    await pressWithKeyboard(name)
+    await focused().toBe('play')
+  }
+})
+
 test('a visit becomes the run when the user keeps it, and Undo restores the earlier run', async () => {
   await navigate(page, theirLink)
   await click('Keep as my run')
