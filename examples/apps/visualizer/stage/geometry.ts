@@ -217,6 +217,19 @@ function fits(count: number, box: Box, scale: number, margins: Margins): boolean
   )
 }
 
+/**
+ * Returns the width that a label on a node can have, at scale 1, without reaching the edge of the stage or an
+ * equally wide label of another node. It is at least that of a node's box, even while nodes pass each other.
+ */
+export function labelRoom({ positions, scale }: Layout, id: number, bounds: Box): number {
+  const { x, y } = positions.get(id) as Point
+  const distances = [...positions]
+    .filter(([other, point]) => other !== id && Math.abs(point.y - y) < (nodeBox.height * scale) / 2)
+    .map(([, point]) => Math.abs(point.x - x))
+  const room = Math.min(2 * (x - bounds.x), 2 * (bounds.x + bounds.width - x), ...distances)
+  return Math.max(nodeBox.width, room / scale)
+}
+
 function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
 }

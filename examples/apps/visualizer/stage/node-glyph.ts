@@ -79,6 +79,7 @@ export class NodeGlyph {
   #position: Point = { x: 0, y: 0 }
   #scale = 1
   #textScale = 1
+  #roleWidth = Infinity
 
   constructor(id: number, onSelect: () => void) {
     this.#ballot = new Pill('ballot', `ballot ${id}`)
@@ -102,10 +103,12 @@ export class NodeGlyph {
     )
   }
 
-  place(position: Point, scale: number): void {
+  /** @param roleWidth - The width available for the role, at scale 1. */
+  place(position: Point, scale: number, roleWidth: number): void {
     setAttr(this.element, 'transform', translate(position, scale))
     this.#position = position
     this.#scale = scale
+    this.#roleWidth = roleWidth
     this.#textScale = Math.min(maxEnlargement, Math.max(1, minTextScale / scale))
     setAttr(this.element, 'style', `--text-scale: ${this.#textScale.toFixed(2)}`)
   }
@@ -128,9 +131,8 @@ export class NodeGlyph {
     setText(this.#term, node.status === null ? '' : `term ${node.status.term}`)
     space.reserve(this.#boxAt(0, centerSize))
 
-    const role = hasRole ? roleLabel(node, nodeState, view) : null
-    this.#role.draw(role, -radius - 3, this.#textScale)
-    if (role !== null) space.reserve(this.#boxAt(-radius - 3, pillSize(role, this.#textScale)))
+    if (hasRole) this.#drawRole(roleLabel(node, nodeState, view), space)
+    else this.#role.draw(null)
 
     this.#drawQueue(node)
     const description = `${nodeName(node.id)}, ${nodeState}, ${describeNode(node, view)}`
@@ -152,6 +154,15 @@ export class NodeGlyph {
       pill.draw(hasRoom ? text : null, y, this.#textScale)
       if (hasRoom) y += 20 * this.#textScale
     }
+  }
+
+  /** A role is never omitted. One that is too wide is abbreviated if possible, and otherwise shrinks. */
+  #drawRole(role: string, space: LabelSpace): void {
+    const fits = pillSize(role, this.#textScale).width <= this.#roleWidth
+    const text = !fits && role === 'pre-candidate' ? 'pre-cand.' : role
+    const scale = Math.min(this.#textScale, this.#roleWidth / pillSize(text, 1).width)
+    this.#role.draw(text, -radius - 3, scale)
+    space.reserve(this.#boxAt(-radius - 3, pillSize(text, scale)))
   }
 
   #formatValue(node: NodeView, stale: boolean): string | null {

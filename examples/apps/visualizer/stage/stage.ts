@@ -7,7 +7,7 @@ import type { ClusterView } from '../trace/view.ts'
 import { Backdrop, headingHeight } from './backdrop.ts'
 import { ClientLayer } from './client-layer.ts'
 import { FlightLayer } from './flights.ts'
-import { type Box, ease, type Layout, layout, type Point } from './geometry.ts'
+import { type Box, ease, labelRoom, type Layout, layout, type Point } from './geometry.ts'
 import { LabelSpace } from './label-space.ts'
 import { drawLogs } from './logs.ts'
 import { NodeGlyph } from './node-glyph.ts'
@@ -86,7 +86,8 @@ export class Stage {
     const tickMicros = 1000 * (source.kind === 'live' ? 20 : source.recording.config.tickMs)
     for (const node of view.nodes) {
       const glyph = this.#glyphs.get(node.id) as NodeGlyph
-      glyph.place(this.#layout.positions.get(node.id) as Point, this.#layout.scale)
+      const { positions, scale } = this.#layout
+      glyph.place(positions.get(node.id) as Point, scale, labelRoom(this.#layout, node.id, this.#bounds))
       glyph.draw(node, view, (t - node.statusAt) / tickMicros, scope, space)
       glyph.element.classList.toggle('selected', selected === node.id)
     }

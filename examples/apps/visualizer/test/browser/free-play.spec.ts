@@ -780,6 +780,18 @@ test.each([
   expect(await texts('#backdrop .note')).toEqual(['No majority', '2 of 5 voters available'])
 })
 
+test.each([
+  [320, 480, 'pre-cand.'],
+  [1366, 768, 'pre-candidate'],
+])('keeps the roles of pre-candidates apart on a screen of %i by %i', async (width, height, role) => {
+  await page.setViewportSize({ width, height })
+  const raft = { ...faultFreeConfig(7).raft, preVote: true }
+  const script = [1, 2, 3].map((node) => ({ at: 1, action: { kind: 'pause', node } }) as const)
+  await navigate(page, runLink({ raft }, script, 3_000_000))
+  expect(await page.evaluate(findStageFaults)).toEqual([])
+  expect(await texts('.node .role')).toEqual(['paused', 'paused', 'paused', role, role])
+})
+
 /**
  * Plays 300 frames of 2 ms. Returns the text of each message, and its shape in every frame of its flight. It
  * runs in the page.
