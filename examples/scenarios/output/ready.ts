@@ -12,6 +12,7 @@ const legend = [
   'Each block is one Ready: the call that caused it, and the steps of drainReady that had work',
   '(examples/scenarios/node.ts). A call without work, such as a surplus vote, shows no block.',
   'The numbered paragraphs narrate the run so far, not only the blocks directly above them.',
+  'Each log starts at index 1, which is the snapshot with which the cluster was bootstrapped.',
 ]
 
 const indent = '    '

@@ -52,7 +52,7 @@ describe.each(['basic', 'lagging-follower', 'drop-leader'])('%s --ready', (name)
     const folded = /^ {4}Not shown: \d+ Readys? with only heartbeats.*\n/gm
     expect(lines.join('\n')).toMatch(folded)
     const rest = lines.join('\n').replaceAll(blockPattern, '').replaceAll(folded, '').split('\n')
-    const legendLines = 4
+    const legendLines = 5
     expect(rest.toSpliced(3, legendLines)).toEqual(await run(name))
   })
 })
@@ -73,6 +73,11 @@ test('basic --ready explains why only one of the two granted votes has a block',
   expect(text.match(/MsgVoteResp \(granted/g)).toHaveLength(2)
   expect(text.match(/after step\(MsgVoteResp/g)).toHaveLength(1)
   expect(text).toMatch(/A call without work.* shows no block/)
+})
+
+test('basic --ready explains the log index 1 before its first block shows it', async () => {
+  const text = (await run('basic', '--ready')).join('\n')
+  expect(text).toMatch(/index 1, which is the snapshot .* bootstrapped[^]*last log index 1,/)
 })
 
 test.each([
