@@ -95,6 +95,7 @@ export const searches: Readonly<Record<string, string>> = {
   lock: 'guide/locks.html#locks',
   snapshot: 'guide/raft-node.html#snapshots',
   semaphore: 'guide/locks.html#semaphores',
+  'service discovery': 'guide/map.html#service-discovery',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
   'RawNode.propose': 'classes/RawNode.html#propose',
 }
@@ -110,6 +111,11 @@ export const questions: Readonly<Record<string, string>> = {
   'How do I upgrade without downtime?': 'guide/operations.html',
   'my cluster has no leader, what should I do?': 'guide/troubleshooting.html',
   'what does ERR_WAL_LOCKED mean': 'reference/errors.html',
+  'How do I test my state machine': 'guide/testing.html',
+  'Why is my write timing out': 'guide/troubleshooting.html#writes-or-reads-time-out',
+  'Can I use it from a serverless function': 'guide/client.html',
+  'my node will not start': 'guide/troubleshooting.html',
+  'graceful shutdown': 'guide/operations.html',
   // No page has the last word.
   'remove a member xyzzy': 'guide/membership.html',
 }
