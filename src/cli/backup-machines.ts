@@ -14,7 +14,7 @@ import type { Terminal } from './terminal.ts'
 
 export interface BackupContents {
   readonly info: BackupInfo
-  /** How long the cluster had run at the last command. Times to live are measured against it. */
+  /** How long the cluster had run at the last command. */
   readonly elapsed: number
   readonly machines: ReadonlyMap<string, StoredMachine>
 }

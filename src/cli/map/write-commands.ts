@@ -98,8 +98,8 @@ interface SetRequest {
 }
 
 /**
- * Returns false if the key has changed between the read and the write, which then might not do what the
- * operator expects.
+ * Returns false if nothing was written, because the write depended on a read of the key, and the key has
+ * changed since. With an expected revision, it throws instead.
  */
 async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocation): Promise<boolean> {
   const { value, newTtlMs, expectedRevision } = request

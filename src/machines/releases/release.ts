@@ -49,9 +49,10 @@ export function examineRelease(
   const initial = initialStore(name, machine)
   const fields = fieldsOf(initial)
 
-  // A start problem usually affects only a machine without data. If `initialVersion` is omitted, however,
-  // `convertedFields` is empty, so an existing cluster could convert the initial value of a new field twice.
-  // The problem then stops every member.
+  // A start problem usually affects only a machine without data, but not if `initialVersion` is omitted.
+  // Suppose that `state()` has a new field in cents, and that a migration converts that field from euros. An
+  // existing cluster would initialize the field in cents, and then convert it again. `convertedFields` guards
+  // against that only for the migrations up to `initialVersion`, so without it, the release does not start.
   const startProblem = findStartProblem(name, machine, initial, supportedVersion)
   if (startProblem !== null && machine.initialVersion === undefined) throw startProblem
 

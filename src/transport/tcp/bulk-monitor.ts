@@ -98,7 +98,7 @@ export class BulkMonitor {
     return series !== null && performance.now() - series.lastFailureAt <= this.#maxGapMs ? series : null
   }
 
-  /** Limits its own rate, because `context.report` suppresses only identical messages and causes vary. */
+  /** Limits its own rate, because the causes vary, and `context.report` allows many different messages. */
   #report(cause: TransportError): void {
     const now = performance.now()
     if (now - this.#reportedAt < reportIntervalMs) return

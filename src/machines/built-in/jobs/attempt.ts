@@ -17,6 +17,9 @@
  * ```
  *
  * A function **may have given up** if it has read the property `signal`, and returns after the abort.
+ *
+ * Two signals are inputs: `leaseEnded`, and the `stopDeadline` of a graceful stop. Two belong to the attempt:
+ * `#runController` has the function's signal, and `#finished` ends the waits in `run`.
  */
 
 import { describeCause } from '../../../base/errors.ts'
@@ -122,6 +125,8 @@ export class Attempt {
       this.#runController.abort(leaseEnded.reason)
     }
     leaseEnded.addEventListener('abort', onLeaseEnded)
+    // No timer can end the lease while the function blocks the process. A read of the function's signal
+    // therefore checks the lease first, which calls `onLeaseEnded` if the lease has expired.
     checkOnRead(this.#runController.signal, () => this.#noticeLoss())
     return () => leaseEnded.removeEventListener('abort', onLeaseEnded)
   }
@@ -140,7 +145,9 @@ export class Attempt {
   async #callFunction(): Promise<void> {
     const { run, grant } = this.#options
     try {
-      // The flag is used instead of the signal, because a function that never saw the abort has not given up.
+      // `runCallback` throws if the function has taken its signal, and the loss of the lease was noticed
+      // before the function returned. It asks the flag, because a read of the signal could notice the loss
+      // only now, and a function that never saw the abort has not given up.
       checkJobResult(await runCallback(run, grant, this.#runController.signal, () => this.#hasNoticedLoss))
       // If the lease has expired unnoticed, this logs the warning, which does not change the outcome.
       this.#noticeLoss()
