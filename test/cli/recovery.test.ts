@@ -88,6 +88,8 @@ test.each(['raft', 'raft/snapshots'])(
     expect(await restore()).toMatchObject({ code: 0 })
     expect(lstatSync(link).isSymbolicLink()).toBe(true)
     expect(readdirSync(disk)).toContain('app.backup')
+    // Moving the link itself would send the next restore to another disk.
+    expect((await restore()).error).toContain('already has a log. Move the contents of')
     expect(await (await member.open()).read(null)).toBe(7)
   },
 )
