@@ -52,7 +52,8 @@ export function examineRelease(
   // A start problem usually affects only a machine without data, but not if `initialVersion` is omitted.
   // Suppose that `state()` has a new field in cents, and that a migration converts that field from euros. An
   // existing cluster would initialize the field in cents, and then convert it again. `convertedFields` guards
-  // against that only for the migrations up to `initialVersion`, so without it, the release does not start.
+  // against that only for the migrations up to `initialVersion`. If that is omitted, a start problem
+  // therefore stops every member.
   const startProblem = findStartProblem(name, machine, initial, supportedVersion)
   if (startProblem !== null && machine.initialVersion === undefined) throw startProblem
 

@@ -125,8 +125,8 @@ export class Attempt {
       this.#runController.abort(leaseEnded.reason)
     }
     leaseEnded.addEventListener('abort', onLeaseEnded)
-    // No timer can end the lease while the function blocks the process. A read of the function's signal
-    // therefore checks the lease first, which calls `onLeaseEnded` if the lease has expired.
+    // No timer can end the lease while the function blocks the process. Reading `aborted` or `reason` of the
+    // function's signal therefore checks the lease first, which calls `onLeaseEnded` if it has expired.
     checkOnRead(this.#runController.signal, () => this.#noticeLoss())
     return () => leaseEnded.removeEventListener('abort', onLeaseEnded)
   }
@@ -146,8 +146,8 @@ export class Attempt {
     const { run, grant } = this.#options
     try {
       // `runCallback` throws if the function has taken its signal, and the loss of the lease was noticed
-      // before the function returned. It asks the flag, because a read of the signal could notice the loss
-      // only now, and a function that never saw the abort has not given up.
+      // before the function returned. It asks `#hasNoticedLoss`, because reading `aborted` could notice the
+      // loss only now, and a function that never saw the abort has not given up.
       checkJobResult(await runCallback(run, grant, this.#runController.signal, () => this.#hasNoticedLoss))
       // If the lease has expired unnoticed, this logs the warning, which does not change the outcome.
       this.#noticeLoss()
