@@ -3,7 +3,7 @@
 import fs, { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { WalError, type WalOptions, WalStorage } from 'quorate-raft/wal'
+import { FileSnapshotStore, WalError, type WalOptions, WalStorage } from 'quorate-raft/wal'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { FileSystem } from '../../../src/storage/fs/file-system.ts'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
@@ -151,6 +151,20 @@ test('a lock on a shared volume is still held after its inode has changed', () =
   renameSync(other, data)
   expect([lock.isHeld(), lock.isInPlace()]).toEqual([true, true])
   lock.release()
+})
+
+test('a snapshot store without a log continues in a copy of its directory', async () => {
+  const store = await FileSnapshotStore.open({ directory: data })
+  const first = await store.save([Uint8Array.of(1)])
+  moveToAnotherDisk(data, other)
+  relink(other, data)
+  const second = await store.save([Uint8Array.of(2)])
+  await store.close()
+
+  const reopened = await FileSnapshotStore.open({ directory: data })
+  const contents = await Promise.all([first, second].map((ref) => Array.fromAsync(reopened.read(ref))))
+  expect(contents).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]])
+  await reopened.close()
 })
 
 test('a write fails after the lock file was overwritten by that of an earlier run', async () => {
