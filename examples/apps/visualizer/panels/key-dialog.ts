@@ -118,6 +118,10 @@ export class KeyDialog {
   #leavingQuestion(): string | null {
     if (this.#isPending) return 'The write was sent, and may still take effect. Leave without waiting for it?'
     if (this.#element.open || !this.#isEdited) return this.#closingQuestion()
+    return this.#discardQuestion
+  }
+
+  get #discardQuestion(): string {
     return `Discard your changes to the key ${this.#shortKey}?`
   }
 
@@ -186,7 +190,10 @@ export class KeyDialog {
       this.#field.focus()
       if (isConflict) void this.#reloadCurrent()
     })
-    this.#removeOffer = showLastingNotice(this.#noticeText(text), reopen, () => this.#discard())
+    // This notice takes the place of an earlier one, so a click on Dismiss may have been meant for that.
+    this.#removeOffer = showLastingNotice(this.#noticeText(text), reopen, () => {
+      if (confirm(this.#discardQuestion)) this.#discard()
+    })
   }
 
   /** After an outage, a rejection can arrive before the page can ask the new leader for its value. */

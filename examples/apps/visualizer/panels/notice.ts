@@ -15,7 +15,7 @@ export function showNotice(text: string, action: HTMLElement | null = null): voi
 /**
  * Shows a notice that no later one replaces, because its button is the only way back to the user's work.
  * Returns a function that removes it.
- * @param onDismiss - Must remove the notice.
+ * @param onDismiss - Decides whether to remove the notice.
  */
 export function showLastingNotice(text: string, action: HTMLElement, onDismiss: () => void): () => void {
   hideNotice()

@@ -535,7 +535,8 @@ describe('with one node', () => {
   })
 
   test('keeps each text that is rejected after its dialog has closed, until the user decides', async () => {
-    const keys = ['first', 'second']
+    const long = 'second_key_that_is_too_wide_for_a_phone'
+    const keys = ['first', long]
     for (const key of keys) await put(key, 'old')
     const page = await openLive(cluster.endpoints)
     const release = await holdWrites(page)
@@ -563,10 +564,14 @@ describe('with one node', () => {
     await button(page, 'Overwrite').click()
     await page.locator('dialog').waitFor({ state: 'detached' })
 
-    await textOf(page, '#notice span').toContain('Key second: Rejected')
-    await button(page, 'Dismiss').click()
+    await textOf(page, '#notice span').toMatch(/^Key second.*: Rejected/)
+    await page.setViewportSize({ width: 320, height: 568 })
+    const box = await button(page, 'Dismiss').boundingBox()
+    expect(box!.x + box!.width).toBeLessThanOrEqual(320)
+    await answer(page, 'dismiss', () => button(page, 'Dismiss').click())
+    await answer(page, 'accept', () => button(page, 'Dismiss').click())
     expect([await page.locator('#notice').isVisible(), await wouldAsk(page)]).toEqual([false, false])
-    expect([await get('first'), await get('second')]).toEqual(['<b>my first</b>', 'theirs'])
+    expect([await get('first'), await get(long)]).toEqual(['<b>my first</b>', 'theirs'])
   })
 
   test('says what to do if a write ends without an outcome after the dialog has closed', async () => {
