@@ -115,6 +115,8 @@ export const questions: Readonly<Record<string, string>> = {
   'Why is my write timing out': 'guide/troubleshooting.html#writes-or-reads-time-out',
   'Can I use it from a serverless function': 'guide/client.html',
   'my node will not start': 'guide/troubleshooting.html',
+  'can I run across multiple data centers': 'guide/tuning.html',
+  'how do I add a new node to the cluster': 'guide/membership.html',
   'graceful shutdown': 'guide/operations.html',
   // No page has the last word.
   'remove a member xyzzy': 'guide/membership.html',
