@@ -16,6 +16,7 @@ const node = bundledScript('quorate-process')
 
 /** Other ways to use quorate. */
 export const variants = {
+  jsonBytes: { command: node, settings: { commands: 'json-bytes' } },
   objects: { command: node, settings: { commands: 'objects' } },
   keys: { command: node, settings: { commands: 'keyed' } },
   follower: { command: node, settings: { commands: 'objects' }, isOnFollower: true },

@@ -25,8 +25,11 @@ export interface NodeSettings {
   readonly listen?: string
   readonly join?: readonly string[]
   readonly snapshots?: false
-  /** Only for quorate: bytes, or objects with the default codec, without or with idempotency keys. */
-  readonly commands?: 'bytes' | 'objects' | 'keyed'
+  /**
+   * Only for quorate: bytes with `bytesCodec` or the default codec, or objects with the default codec,
+   * without or with idempotency keys.
+   */
+  readonly commands?: 'bytes' | 'json-bytes' | 'objects' | 'keyed'
   /** Only for quorate: the number of other objects in the heap. */
   readonly liveObjects?: number
   /** Only for quorate: whether the log is in the example's `SqliteStorage`, in place of the WAL. */

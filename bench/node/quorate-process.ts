@@ -17,7 +17,7 @@ const common = { ...options, stateMachine, ...(kind === 'bytes' && { codecs: { c
 const node = isOnSqlite
   ? await openNode<Command, void, null, number>({ ...common, storage: new SqliteStorage(directory) })
   : await openNode<Command, void, null, number>({ ...common, directory })
-const next = kind === 'bytes' ? nextPayload : nextObject
+const next = kind === 'bytes' || kind === 'json-bytes' ? nextPayload : nextObject
 
 await serve(versions, {
   status,

@@ -24,7 +24,7 @@ export const workloads: readonly Workload[] = [
     name: '1024x100B',
     inFlight: 1024,
     payloadBytes: 100,
-    variants: ['objects', 'keys', 'follower', 'heap'],
+    variants: ['jsonBytes', 'objects', 'keys', 'follower', 'heap'],
     targets: [['objects', 'dragonboat', 0.5]],
   },
   {
