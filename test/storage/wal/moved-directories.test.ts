@@ -100,6 +100,24 @@ describe.runIf(readEnvironment(tmpdir()).isLocalDisk)('on a local file system of
     },
   )
 
+  test('a snapshot store fails a save that the copy has only in part, until it is opened again', async () => {
+    const store = await FileSnapshotStore.open({ directory: data })
+    const earlier = await store.save([Uint8Array.of(1)])
+    function* chunks() {
+      yield new Uint8Array(2 ** 20)
+      replacements['moved to another disk and linked']()
+      yield new Uint8Array(2 ** 20)
+    }
+    await expect(store.save(chunks())).rejects.toThrow('replaced by a copy')
+    await store.close()
+
+    const reopened = await FileSnapshotStore.open({ directory: data })
+    const refs = [earlier, await reopened.save([Uint8Array.of(2)])]
+    const contents = await Promise.all(refs.map((ref) => Array.fromAsync(reopened.read(ref))))
+    expect(contents).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]])
+    await reopened.close()
+  })
+
   test('a copy is noticed without a free file descriptor', async () => {
     const storage = await open(data)
     replacements['moved to another disk and back']()
@@ -151,20 +169,6 @@ test('a lock on a shared volume is still held after its inode has changed', () =
   renameSync(other, data)
   expect([lock.isHeld(), lock.isInPlace()]).toEqual([true, true])
   lock.release()
-})
-
-test('a snapshot store without a log continues in a copy of its directory', async () => {
-  const store = await FileSnapshotStore.open({ directory: data })
-  const first = await store.save([Uint8Array.of(1)])
-  moveToAnotherDisk(data, other)
-  relink(other, data)
-  const second = await store.save([Uint8Array.of(2)])
-  await store.close()
-
-  const reopened = await FileSnapshotStore.open({ directory: data })
-  const contents = await Promise.all([first, second].map((ref) => Array.fromAsync(reopened.read(ref))))
-  expect(contents).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]])
-  await reopened.close()
 })
 
 test('a write fails after the lock file was overwritten by that of an earlier run', async () => {
