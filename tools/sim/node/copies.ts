@@ -13,7 +13,7 @@ import type { RaftNodeOptions } from '../../../src/cluster/api/options.ts'
 import { isSameCluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
 import { type Incarnation, outranks } from '../../../src/cluster/peers/identity/incarnation.ts'
 import { RaftNode } from '../../../src/cluster/raft-node.ts'
-import { voterIds } from '../../../src/core/conf-state.ts'
+import { memberIds, voterIds } from '../../../src/core/conf-state.ts'
 import type { SimulatedFileSystem } from '../common/env/file-system.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { Computer } from './computer.ts'
@@ -170,10 +170,14 @@ export class Copies {
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
     const join = this.#deployment.all.filter((one) => one !== computer).map((one) => one.address)
     // The same limit applies to a node that was evicted, or that joins later. The copy of a sole voter needs
-    // no other member to replicate its entries to such a node.
+    // no other member to replicate its entries to such a node. While the original runs, only a node that was
+    // evicted after the copy was made is at risk, because a new member learns of the original when it joins.
+    const wasEvicted = ({ disk: { metadata } }: Computer): boolean =>
+      confState !== undefined &&
+      memberIds(confState).some((id) => id === metadata?.node && !peers.some((peer) => peer?.node === id))
     const isCutOffFrom = (number: number): boolean => {
       const other = this.#deployment.all.find((one) => one.number === number && one !== computer)
-      if (!isInPlace || !isOwnQuorum || other === undefined) return false
+      if (!isOwnQuorum || other === undefined || !(isInPlace || wasEvicted(other))) return false
       if (knowsLater(other.disk.metadata, copied.node, next)) return false
       world.exempt('copies: node could not have recognized the copy of a sole voter')
       return true
