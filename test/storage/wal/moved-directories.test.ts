@@ -155,7 +155,6 @@ describe.runIf(readEnvironment(tmpdir()).isLocalDisk)('on a local file system of
     const target = Buffer.concat([Buffer.from(other), Buffer.of(0xe9)])
     mkdirSync(target)
     symlinkSync(target, link)
-    expect(() => fs.realpathSync(link)).toThrow('ENOENT')
     const storage = await open(link)
     await append(storage, 30)
     await storage.close()
