@@ -789,7 +789,8 @@ test.each([
   const script = [1, 2, 3].map((node) => ({ at: 1, action: { kind: 'pause', node } }) as const)
   await navigate(page, runLink({ raft }, script, 3_000_000))
   expect(await page.evaluate(findStageFaults)).toEqual([])
-  expect(await texts('.node .role')).toEqual(['paused', 'paused', 'paused', role, role])
+  // The order of the nodes in the document depends on the runs that the page has shown before.
+  expect((await texts('.node .role')).toSorted()).toEqual(['paused', 'paused', 'paused', role, role])
 })
 
 /**
